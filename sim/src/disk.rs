@@ -22,11 +22,10 @@ use crate::plan::{FileKind, Span, Stream};
 
 mod damage;
 mod folder;
-mod rot;
 mod space;
 mod values;
 
-pub use rot::Rot;
+pub use damage::Rot;
 pub use space::Occupied;
 pub use values::BadReads;
 

@@ -95,8 +95,8 @@ mod simulated {
         alerts::Scrape,
         cluster::{Cluster, limit_cpu, logging},
         faults::Injector,
-        history::History,
-        plan::Plan,
+        history::{History, What},
+        plan::{Duty, Plan, Span, Target},
         recorder::Recorder,
         workload,
     };
@@ -169,7 +169,16 @@ mod simulated {
     /// Runs the clients and the faults, on the clients' node. Returns the members that must recover.
     async fn work(plan: Plan, cluster: Arc<Cluster>, node: NodeId) -> Vec<u64> {
         let injector = Injector::start(&plan, cluster.clone(), node);
-        workload::monitor(&plan, &cluster, &injector.clients().users);
+        let mut monitors = Vec::new();
+        if plan.is_always_monitored() {
+            monitors = workload::monitor(&plan, &cluster, &injector.clients().users);
+        }
+        for expectation in &plan.schedule.expect {
+            cluster
+                .lineage()
+                .recorder
+                .push(What::Expects(expectation.clone()));
+        }
         injector.run().await;
         if plan.has_generations() {
             injector.settle_generations().await;
@@ -182,26 +191,57 @@ mod simulated {
         injector.losses.give_up(&plan);
         let core = injector.settle_members(&plan).await;
         let (lineage, clients) = (cluster.lineage(), injector.clients());
+        let (healed_ms, calm_ms) = (elapsed_ms() + 1, plan.schedule.calm_ms);
+        let lost = injector.losses.lost_members(&plan);
+        let (losses, operator) = (injector.losses.clone(), clients.operator.clone());
+        let disarm = async move { losses.disarm_the_lost(&lost, &operator).await };
+        let disarming = spawn(disarm);
+        lineage.recorder.heal();
+        if calm_ms > 0 {
+            if monitors.is_empty() {
+                monitors = workload::monitor(&plan, &cluster, &clients.users);
+            }
+            sleep(Duration::from_millis(calm_ms)).await;
+        }
+        settle(&plan, &cluster, &injector, &core, disarming).await;
+        monitors.iter().for_each(JoinHandle::abort);
+        if calm_ms > 0 {
+            let others = (1..=cluster.len()).filter(|it| !core.contains(it));
+            let healthy = Duty::Healthy.during(Span(healed_ms, elapsed_ms()));
+            let healthy = healthy
+                .within(plan.recovery_ms())
+                .except(others.map(Target::Member));
+            lineage.recorder.push(What::Expects(healthy));
+        }
+        // The members must notice that the monitors have gone.
+        sleep(Duration::from_millis(plan.pace().start_ms)).await;
+        lineage.backups.restore_everything().await;
+        core
+    }
+
+    /// Stops the clients, and waits until the `core` has answered the probes and has nothing left to do.
+    async fn settle(
+        plan: &Plan,
+        cluster: &Cluster,
+        injector: &Injector,
+        core: &[u64],
+        disarming: JoinHandle<()>,
+    ) {
+        let (lineage, clients) = (cluster.lineage(), injector.clients());
         let recorder = &lineage.recorder;
-        recorder.quiet(plan.schedule.quiet_ms, &core);
+        recorder.quiet(plan.schedule.quiet_ms, core);
         let quiet_ms = elapsed_ms();
         // Members that were removed must stop. Lost ones may go on.
         let has_settled = || {
-            let removed_stopped = plan.cluster.spares == 0 || cluster.runs_only(&core);
+            let removed_stopped = plan.cluster.spares == 0 || cluster.runs_only(core);
             removed_stopped
                 && cluster.has_final_version()
-                && cluster.has_preferred_leader(&core)
+                && cluster.has_preferred_leader(core)
                 && !injector.roster.has_second_cluster()
-                && recorder.is_settled(&core)
+                && recorder.is_settled(core)
         };
-        let mut pending = Vec::new();
-        let lost = injector.losses.lost_members(&plan);
-        if !lost.is_empty() {
-            let (losses, operator) = (injector.losses.clone(), clients.operator.clone());
-            let disarm = async move { losses.disarm_the_lost(&lost, &operator).await };
-            pending.push(spawn(disarm));
-        }
-        for &member in &core {
+        let mut pending = vec![disarming];
+        for &member in core {
             let (plan, users) = (plan.clone(), clients.users.clone());
             pending.push(spawn(workload::probe(
                 member,
@@ -211,7 +251,7 @@ mod simulated {
             )));
         }
         let is_done = || clients.have_stopped() && pending.iter().all(JoinHandle::is_finished);
-        let usual_ms = quiet_ms + longest_ms(&plan);
+        let usual_ms = quiet_ms + longest_ms(plan);
         // With a small window, a client needs minutes for a few large values. The run lasts while they arrive.
         let is_large = plan.workload.large.is_some();
         let event_ms = plan.schedule.quiet_ms.max(plan.pace().event_ms);
@@ -227,8 +267,6 @@ mod simulated {
                 last_ms = after_event_ms();
             }
         }
-        lineage.backups.restore_everything().await;
-        core
     }
 
     /// Waits for the first leader, up to the time limit for recovery. A bootstrap needs all initial members, so none is
@@ -240,7 +278,7 @@ mod simulated {
         }
     }
 
-    /// How long a run may continue after the last fault is over: the time limit for recovery, then
+    /// How long a run may continue after the clients have stopped: the time limit for recovery, then
     /// the longest lease by the slowest clock, and the time limit again for its expiry.
     fn longest_ms(plan: &Plan) -> u64 {
         let shortest_ttl_ms = plan.cluster.election_ms * 3;

@@ -111,6 +111,7 @@ impl Case {
             surroundings: crate::plan::Surroundings::default(),
             reaches: None,
             finds: None,
+            by: None,
             cluster: Cluster {
                 spares: 0,
                 members: MEMBERS,
@@ -137,8 +138,8 @@ impl Case {
             schedule: Schedule {
                 run_ms: RUN_MS,
                 quiet_ms: 10_000,
-                lost: Vec::new(),
                 faults: self.faults.clone(),
+                ..Schedule::default()
             },
         }
     }

@@ -7,25 +7,29 @@ use std::{
 };
 
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 
 use super::{
-    Result, Settings,
-    cause::cause,
+    Result, Settings, cause,
     children::Finished,
     commit,
     coverage::{self, Reached},
-    keep, quoted, read, shares, write,
+    keep, quoted, read, write,
 };
 use crate::{
     history::{History, Stats},
     mutants::Mutant,
-    oracles::Verdict,
+    oracles::{LIVENESS, judge},
     plan::{Focus, Plan},
     run::{Recording, message, run_recording},
 };
 
 /// Number of lines of standard error to show if a process has died.
 const LAST_WORDS: usize = 20;
+
+/// The error for a process that has ended in order, but has printed no report.
+const NO_VERDICT: &str = "a run has ended without a verdict; a test must always reach `run`, on its own thread, and \
+                          programs must not call process::exit";
 
 /// A plan to run, and the bug to plant.
 #[derive(Clone)]
@@ -42,31 +46,72 @@ enum Source {
     File(PathBuf),
 }
 
-/// The result of a run.
+/// The result of a run. A child process prints it as JSON.
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Report {
-    pub(super) is_ok: bool,
-    /// Output for the user. The first line says why the run has failed.
+    /// Output for the user.
     pub(super) text: String,
+    /// `None` if the run has passed.
+    pub(super) failure: Option<Failure>,
     /// `None` if the run has no history.
-    pub(super) reached: Option<Reached>,
+    pub(super) trace_hash: Option<u64>,
+    pub(super) stats: Stats,
+    pub(super) reached: Reached,
+}
+
+/// Why a run has failed.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Failure {
+    /// The same for failures of the same kind; see [`cause`].
+    pub(super) cause: String,
+    /// The explanation, with the records that show it.
+    pub(super) reason: String,
+    /// The oracles that reject the run.
+    pub(super) oracles: Vec<String>,
+}
+
+impl Failure {
+    /// Whether the cluster has only served badly, according to all oracles.
+    pub(super) fn is_of_liveness(&self) -> bool {
+        !self.oracles.is_empty()
+            && self
+                .oracles
+                .iter()
+                .all(|it| LIVENESS.contains(&it.as_str()))
+    }
+
+    /// A failure that no oracle has found.
+    pub(super) fn other(reason: String) -> Self {
+        Self {
+            cause: cause::of_message(&reason),
+            reason,
+            oracles: Vec::new(),
+        }
+    }
 }
 
 impl Report {
-    /// Whether the run has reached the point of the code with this name.
-    pub(super) fn has_reached(&self, point: &str) -> bool {
-        let reached = self.reached.as_ref();
-        reached.is_some_and(|it| it.contains_key(&format!("point/{point}")))
+    pub(super) fn is_ok(&self) -> bool {
+        self.failure.is_none()
     }
 
-    /// Returns the hash of the trace, if the run has passed.
-    pub(super) fn trace_hash(&self) -> Option<&str> {
-        let mut parts = self.text.split("  ");
-        parts.find_map(|part| part.strip_prefix("trace "))
+    /// Whether the run has reached the point of the code with this name.
+    pub(super) fn has_reached(&self, point: &str) -> bool {
+        self.reached.contains_key(&format!("point/{point}"))
     }
 
     /// Returns the cause of the failure, if the run has failed.
     pub(super) fn cause(&self) -> Option<String> {
-        (!self.is_ok).then(|| cause(&self.text))
+        self.failure.as_ref().map(|it| it.cause.clone())
+    }
+
+    fn of(plan: &Plan, history: &History) -> Self {
+        Self {
+            trace_hash: Some(history.trace_hash()),
+            stats: Stats::of(history),
+            reached: coverage::reached(plan, history),
+            ..Self::default()
+        }
     }
 }
 
@@ -209,7 +254,7 @@ impl Case {
     /// Returns the arguments for a child process that writes files to `out`.
     pub(super) fn child_arguments(&self, out: &Path) -> Vec<String> {
         let mut arguments = self.arguments();
-        arguments.extend(["--coverage", "--out"].map(String::from));
+        arguments.extend(["--json", "--out"].map(String::from));
         arguments.push(out.display().to_string());
         arguments
     }
@@ -223,12 +268,9 @@ impl Case {
             return Err(text.strip_prefix("error: ").unwrap_or(text).into());
         }
         if let Some(0 | 1) = code {
-            let (text, reached) = coverage::split_off(&finished.stdout);
-            return Ok(Report {
-                is_ok: code == Some(0),
-                text,
-                reached,
-            });
+            // Programs may print lines of their own before the report.
+            let last = finished.stdout.lines().next_back().unwrap_or_default();
+            return serde_json::from_str(last).map_err(|_| NO_VERDICT.into());
         }
         let mut reason = match finished.status {
             None => format!("given up after {} s", settings.processes.give_up_s),
@@ -238,7 +280,7 @@ impl Case {
         for line in &words[words.len().saturating_sub(LAST_WORDS)..] {
             reason += &format!("\n    {line}");
         }
-        self.failed(&self.plan()?, &reason, None, &settings.out)
+        self.failed(&self.plan()?, Failure::other(reason), None, &settings.out)
     }
 
     /// Judges the history, or the message of a panic. If the run has failed, the plan and the trace
@@ -251,51 +293,56 @@ impl Case {
     ) -> Result<Report> {
         let history = match result {
             Ok(history) => history,
-            Err(panic) => return self.failed(plan, &format!("panic: {panic}"), None, out),
+            Err(panic) => {
+                return self.failed(plan, Failure::other(format!("panic: {panic}")), None, out);
+            }
         };
         if let Err(malformed) = history.validate() {
-            let reason = format!("malformed history: {malformed}");
-            return self.failed(plan, &reason, Some(&history), out);
+            let failure = Failure::other(format!("malformed history: {malformed}"));
+            return self.failed(plan, failure, Some(&history), out);
         }
-        let Verdict {
-            violations,
-            tallies,
-        } = Verdict::of(&history);
-        let reasons: Vec<String> = violations.iter().map(|it| it.report(&history)).collect();
-        if !reasons.is_empty() {
-            return self.failed(plan, &reasons.join("\n  "), Some(&history), out);
+        let violations = judge(&history);
+        if let Some(first) = violations.first() {
+            let reasons: Vec<String> = violations.iter().map(|it| it.report(&history)).collect();
+            let failure = Failure {
+                cause: cause::of_violation(first),
+                reason: reasons.join("\n  "),
+                oracles: violations.iter().map(|it| it.oracle.to_owned()).collect(),
+            };
+            return self.failed(plan, failure, Some(&history), out);
         }
-        let mut reached = coverage::reached(plan, &history);
-        reached.extend(tallies.into_iter().flat_map(shares::counts));
-        let (title, stats, hash) = (self.title(), Stats::of(&history), history.trace_hash());
-        Ok(Report {
-            is_ok: true,
-            text: format!("{title}  ok  {stats}  trace {hash:016x}"),
-            reached: Some(reached),
-        })
+        let report = Report::of(plan, &history);
+        let (title, hash) = (self.title(), report.trace_hash.unwrap_or(0));
+        let text = format!("{title}  ok  {}  trace {hash:016x}", report.stats);
+        Ok(Report { text, ..report })
     }
 
     pub(super) fn failed(
         &self,
         plan: &Plan,
-        reason: &str,
+        failure: Failure,
         history: Option<&History>,
         out: &Path,
     ) -> Result<Report> {
-        let path = self.path_in(out);
-        let (title, command) = (self.title(), self.command());
+        let report = history.map_or_else(Report::default, |it| Report::of(plan, it));
+        let (path, title, reason) = (self.path_in(out), self.title(), &failure.reason);
         write(&path, self.with_comments(plan))?;
         let mut text = format!("{title}  FAILED  {reason}\n  plan:   {}\n", path.display());
-        if let Some(history) = history {
-            let (trace, hash) = (path.with_extension("trace"), history.trace_hash());
+        if let Some((history, hash)) = history.zip(report.trace_hash) {
+            let trace = path.with_extension("trace");
             write(&trace, history)?;
             text += &format!("  trace:  {hash:016x} in {}\n", trace.display());
         }
-        text += &format!("  commit: {}\n  replay: {command}", commit::current());
+        text += &format!(
+            "  commit: {}\n  replay: {}",
+            commit::current(),
+            self.command()
+        );
+        let failure = Some(failure);
         Ok(Report {
-            is_ok: false,
             text,
-            reached: history.map(|history| coverage::reached(plan, history)),
+            failure,
+            ..report
         })
     }
 }
@@ -325,8 +372,7 @@ mod tests {
     #[test]
     fn child_process_gets_all_parameters() {
         let line = case().child_arguments("o".as_ref()).join(" ");
-        let expected =
-            "run --seed 7 --focus crashes --mutant read-without-quorum --coverage --out o";
+        let expected = "run --seed 7 --focus crashes --mutant read-without-quorum --json --out o";
         assert_eq!(line, expected);
         assert_eq!(
             Case::of_file("a b.toml", None).command(),
@@ -335,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn exit_code_of_a_child_process_is_the_verdict() {
+    fn a_child_process_reports_a_verdict_or_an_error_or_dies() {
         let report = |status, stdout: &str, stderr: &str| {
             let finished = Finished {
                 status: Some(ExitStatus::from_raw(status)),
@@ -344,9 +390,14 @@ mod tests {
             };
             case().report(finished, &settings("exit"))
         };
-        assert!(report(0, "seed 7  ok\n", "").unwrap().is_ok);
-        let failed = report(1 << 8, "seed 7  FAILED  x\n  more\n", "").unwrap();
-        assert_eq!(failed.cause().as_deref(), Some("x"));
+        let json = serde_json::to_string(&Report::default()).unwrap();
+        assert!(
+            report(0, &format!("of a program\n{json}\n"), "")
+                .unwrap()
+                .is_ok()
+        );
+        let silent = report(0, "of a program\n", "").err().unwrap();
+        assert!(silent.to_string().contains("process::exit"), "{silent}");
         let error = report(2 << 8, "", "error: no simulator\n").err().unwrap();
         assert_eq!(error.to_string(), "no simulator");
         let died = report(9, "", "memory\ngone").unwrap();
@@ -366,7 +417,7 @@ mod tests {
     #[test]
     fn correct_run_prints_one_line_and_leaves_no_files() {
         let (out, report) = judge("good", "1 n1 leads term=1");
-        assert!(report.is_ok && report.text.starts_with("seed 7  ok  0 ops"));
+        assert!(report.is_ok() && report.text.starts_with("seed 7  ok  0 ops"));
         assert!(!report.text.contains('\n') && !out.exists());
     }
 
@@ -375,7 +426,7 @@ mod tests {
         const COMMAND: &str = "cargo sim run --seed 7 --focus crashes --mutant read-without-quorum";
         let (out, report) = judge("broken", "1 n1 leads term=1\n2 n2 leads term=1");
         let plan = out.join("seed-7-crashes.toml");
-        assert!(!report.is_ok);
+        assert!(!report.is_ok());
         for part in [
             "seed 7  FAILED  leadership: n1 and n2 both lead in term 1",
             "\n    2.000000000 n2 leads term=1",

@@ -1,28 +1,22 @@
 //! Causes of failed runs, to recognize the same failure in another run.
 
-use crate::oracles::ORACLES;
+use crate::oracles::Violation;
 
-/// Returns the cause of a failed run from its output: the name of the first oracle that rejected
-/// it. For a panic or a process that died, it is the first line of the message, with `#` in place
-/// of each number: log indexes, terms and times differ between runs.
+/// Returns the name of the oracle. Oracles run in the order from causes to consequences, so the first one names a failure.
 ///
-/// Programs have many checks, so their cause also names the one that has failed.
-///
-/// Oracles run in the order from causes to consequences, so the first one names the failure.
-pub(super) fn cause(output: &str) -> String {
-    let line = output.lines().next().unwrap_or_default();
-    let reason = line
-        .split_once("  FAILED  ")
-        .map_or(line, |(_, reason)| reason);
-    let (name, rest) = reason.split_once(": ").unwrap_or_default();
-    if let ("programs", Some((check, _))) = (name, rest.split_once(": ")) {
-        return format!("{name}: {check}");
+/// Programs have many checks, so their cause also names the one that has failed. Panics differ by their messages.
+pub(super) fn of_violation(violation: &Violation) -> String {
+    match (violation.oracle, violation.explanation.split_once(": ")) {
+        ("programs", Some((check, _))) => format!("programs: {check}"),
+        ("panic", _) => of_message(&violation.to_string()),
+        (name, _) => name.to_owned(),
     }
-    if name == "malformed history" || is_oracle(name) {
-        return name.into();
-    }
+}
+
+/// Returns the first line of the message, with `#` in place of each number: log indexes, terms and times differ between runs.
+pub(super) fn of_message(text: &str) -> String {
     let mut message = String::new();
-    for letter in reason.chars() {
+    for letter in text.lines().next().unwrap_or_default().chars() {
         match letter.is_ascii_digit() {
             false => message.push(letter),
             true if message.ends_with('#') => {}
@@ -32,34 +26,28 @@ pub(super) fn cause(output: &str) -> String {
     message
 }
 
-/// Whether `cause` is the name of an oracle. Panics differ by their messages.
-pub(super) fn is_oracle(cause: &str) -> bool {
-    cause != "panic" && ORACLES.iter().any(|oracle| oracle.name == cause)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::cause;
+    use super::{Violation, of_violation};
 
     #[test]
     fn failures_have_the_same_cause_if_the_same_oracle_rejects_the_run() {
-        for (output, expected) in [
+        for (oracle, explanation, expected) in [
+            ("lease", "lease 7 ended: early", "lease"),
             (
-                "seed 3  FAILED  lease: lease 7 ended early\n    1.2 log 4",
-                "lease",
-            ),
-            (
-                "x  FAILED  malformed history: op7 returns twice",
-                "malformed history",
-            ),
-            (
-                "x  FAILED  panic: index 62 out of 100: log\nmore",
+                "panic",
+                "index 62 out of 100: log\nmore",
                 "panic: index # out of #: log",
             ),
-            ("x  FAILED  programs: a.rs:7: left: 1", "programs: a.rs:7"),
-            ("x  FAILED  given up after 600 s", "given up after # s"),
+            ("programs", "a.rs:7: left: 1", "programs: a.rs:7"),
         ] {
-            assert_eq!(cause(output), expected);
+            let violation = Violation {
+                oracle,
+                promise: "",
+                explanation: explanation.into(),
+                records: Vec::new(),
+            };
+            assert_eq!(of_violation(&violation), expected);
         }
     }
 }

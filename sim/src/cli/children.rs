@@ -94,13 +94,11 @@ impl Processes {
                 {
                     let mut command = Command::new(&program);
                     command.env(commit::VARIABLE, commit::current());
-                    let finished = match &test {
-                        None => finish(command.args(arguments), give_up, &enough),
-                        Some(test) => {
-                            test.pass(arguments, &mut command);
-                            finish(&mut command, give_up, &enough).and_then(Test::verdict)
-                        }
-                    };
+                    match &test {
+                        None => _ = command.args(arguments),
+                        Some(test) => test.pass(arguments, &mut command),
+                    }
+                    let finished = finish(&mut command, give_up, &enough);
                     // The receiver may have gone.
                     let _ = result.send(finished);
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{case::Report, shares};
+use super::case::Report;
 use crate::{
     history::{History, Outcome, Text, What},
     plan::{Plan, Point},
@@ -10,9 +10,6 @@ use crate::{
 
 /// What a run has reached, and how often: `fault/crash`, `operation/put-ok`, `point/log-purged`.
 pub(super) type Reached = BTreeMap<String, u64>;
-
-/// Begins the line with which a child process reports what its run has reached.
-const MARK: &str = "reached: ";
 
 /// Returns what a run has reached.
 pub(super) fn reached(plan: &Plan, history: &History) -> Reached {
@@ -39,27 +36,6 @@ pub(super) fn reached(plan: &Plan, history: &History) -> Reached {
     reached
 }
 
-/// Formats what a run has reached as a line for the parent process.
-pub(super) fn line(reached: &Reached) -> String {
-    let words = reached
-        .iter()
-        .map(|(name, times)| format!("{name}={times}"));
-    MARK.to_owned() + &words.collect::<Vec<_>>().join(" ")
-}
-
-/// Separates the last line of a child process from its other output.
-pub(super) fn split_off(output: &str) -> (String, Option<Reached>) {
-    let output = output.trim_end();
-    let Some((text, words)) = output.rsplit_once(&format!("\n{MARK}")) else {
-        return (output.into(), None);
-    };
-    let words = words.split(' ').filter_map(|word| {
-        let (name, times) = word.split_once('=')?;
-        Some((name.to_owned(), times.parse().ok()?))
-    });
-    (text.into(), Some(words.collect()))
-}
-
 /// What many runs have reached.
 #[derive(Debug, Default)]
 pub(super) struct Coverage {
@@ -80,16 +56,9 @@ impl Coverage {
 
     /// Adds a run, if it has a history.
     pub(super) fn extend(&mut self, report: &Report) {
-        if let Some(reached) = &report.reached {
-            self.add(reached.clone());
+        if report.trace_hash.is_some() {
+            self.add(report.reached.clone());
         }
-    }
-
-    /// Returns the rest of each name with this prefix, and how often it was reached.
-    pub(super) fn below(&self, prefix: &str) -> Vec<(&str, u64)> {
-        let all = self.reached.iter();
-        all.filter_map(|(name, (_, times))| Some((name.strip_prefix(prefix)?, *times)))
-            .collect()
     }
 
     /// Returns the points that no run has reached.
@@ -125,14 +94,9 @@ impl Coverage {
         }
     }
 
-    /// Returns the points that were not reached, the excuses of the oracles, and all tables.
+    /// Returns the points that were not reached, and all tables.
     pub(super) fn summary(&self) -> String {
-        format!(
-            "{}\n\n{}{}",
-            self.points(),
-            shares::table(self),
-            self.tables()
-        )
+        format!("{}\n{}", self.points(), self.tables())
     }
 
     /// Returns a table of points, one of faults and one of operations.
@@ -172,7 +136,7 @@ fn point_names() -> impl Iterator<Item = &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Coverage, line, reached, split_off};
+    use super::{Coverage, reached};
     use crate::plan::{Fault, Focus, Plan};
 
     #[test]
@@ -185,10 +149,7 @@ mod tests {
         let reached = reached(&plan, &history.parse().unwrap());
         let mut coverage = Coverage::default();
         for _ in 0..2 {
-            let output = format!("seed 1  ok\n{}\n", line(&reached));
-            let (text, reached) = split_off(&output);
-            assert_eq!(text, "seed 1  ok");
-            coverage.add(reached.unwrap());
+            coverage.add(reached.clone());
         }
         let tables = coverage.tables();
         for row in [

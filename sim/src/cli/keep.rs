@@ -36,6 +36,9 @@ pub(super) struct KeepArgs {
     /// A planted bug that the plan must find in each replay with --bugs.
     #[arg(long, value_name = "BUG")]
     finds: Option<String>,
+    /// The oracle that must find this bug.
+    #[arg(long, value_name = "ORACLE", requires = "finds")]
+    by: Option<String>,
     /// Directory of the kept plans.
     #[arg(long, value_name = "DIR", default_value = KEPT_PLANS)]
     into: PathBuf,
@@ -63,6 +66,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<PathBuf> {
     let mut plan: Plan = read(&args.plan)?;
     plan.reaches = args.reaches.clone().or(plan.reaches);
     plan.finds = args.finds.clone().or(plan.finds);
+    plan.by = args.by.clone().or(plan.by);
     plan.check()?;
     let directory = args.into.join(&args.id);
     if directory.exists() {
@@ -100,6 +104,7 @@ mod tests {
     use super::{KeepArgs, PLAN, WHY, id, keep, plans, why};
     use crate::{
         cli::{read, tests::settings, write},
+        oracles::ORACLES,
         plan::{Focus, Plan},
     };
 
@@ -116,6 +121,7 @@ mod tests {
                 why: why.into(),
                 reaches: None,
                 finds: None,
+                by: None,
                 into: directory.clone(),
             })
         };
@@ -152,11 +158,19 @@ mod tests {
         assert!(plans.len() >= 5);
         let bugs = fs::read_to_string(root.join("tests/mutations.txt")).unwrap();
         for path in plans {
-            let Plan { reaches, finds, .. } = read(&path).unwrap();
+            let Plan {
+                reaches, finds, by, ..
+            } = read(&path).unwrap();
             let shown = path.display();
             assert!(
                 reaches.is_some() || finds.is_some(),
                 "{shown} needs `reaches` or `finds`"
+            );
+            let names_oracle = ORACLES.iter().any(|it| by.as_deref() == Some(it.name));
+            assert_eq!(
+                finds.is_some(),
+                names_oracle,
+                "{shown}: `by` must name the oracle that `finds` its bug"
             );
             let is_known = finds.is_none_or(|bug| bugs.contains(&format!("\n* {bug} (")));
             assert!(

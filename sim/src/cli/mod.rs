@@ -16,7 +16,6 @@ mod nightly;
 mod replay;
 mod report;
 mod run;
-mod shares;
 mod shrink;
 mod user;
 

@@ -14,7 +14,6 @@ use quorate_probe::Point;
 use super::{
     Result, Settings, at_path,
     case::{Case, Report, reports},
-    cause::is_oracle,
     keep::{self, KEPT_PLANS},
     read, say, seeds, shrink, write,
 };
@@ -147,7 +146,7 @@ fn search(mutant: Mutant, cases: &[Case], settings: &Settings) -> Result<Search>
     let case = cases[at].clone();
     let clean = case.without_bug();
     let report = clean.in_child(settings)?;
-    if !report.is_ok || finder(mutant, &report).is_some() {
+    if !report.is_ok() || finder(mutant, &report).is_some() {
         return Ok(Err(format!("{} fails without it", clean.title())));
     }
     let runs = at + 1;
@@ -160,9 +159,8 @@ fn finder(mutant: Mutant, report: &Report) -> Option<String> {
         let has_stopped = report.has_reached(Point::HashOutvoted.name());
         return has_stopped.then(|| "the members".to_owned());
     }
-    let cause = report.cause()?;
-    let oracle = cause.split(':').next().filter(|name| is_oracle(name));
-    Some(oracle.unwrap_or("panic").to_owned())
+    let first = report.failure.as_ref()?.oracles.first();
+    Some(first.map_or("no verdict", String::as_str).to_owned())
 }
 
 fn row(name: &str, searches: &[Search]) -> String {

@@ -2,7 +2,7 @@
 //!
 //! A change of the server shifts the events of a run, so that a plan may pass without testing anything.
 //! Therefore a plan names a point that it `reaches`, or a planted bug that it `finds`. If its own seed
-//! no longer does, the following seeds are tried.
+//! no longer does, the following seeds are tried. A point that the plan also reaches without its faults proves nothing.
 
 use std::{
     fs,
@@ -31,7 +31,7 @@ const TRIES: u64 = 40;
 pub(super) struct ReplayArgs {
     /// A directory with plans, or a single plan file.
     directory: PathBuf,
-    /// Also check that the plans find their planted bugs.
+    /// Also check that the plans find their planted bugs, and that the others need their faults to reach their points.
     #[arg(long)]
     pub(super) bugs: bool,
     /// Number of other seeds to try if a plan misses its situation with its own.
@@ -47,7 +47,8 @@ pub(super) struct ReplayArgs {
 /// What a run of a plan must do.
 enum Goal {
     Reach(String),
-    Find(Mutant),
+    /// A bug, and the oracle that must find it.
+    Find(Mutant, Option<String>),
 }
 
 /// How a search for a seed has ended.
@@ -55,7 +56,7 @@ enum Search {
     Met(u64),
     Missed,
     /// A run has failed without a bug.
-    Failed(Report),
+    Failed(Box<Report>),
 }
 
 pub(super) fn replay(args: &ReplayArgs) -> Result<bool> {
@@ -87,7 +88,7 @@ impl ReplayArgs {
         }
         let mut failed = 0;
         for (path, report) in paths.iter().zip(&own) {
-            failed += usize::from(!report.is_ok || !self.proves_itself(path, report, coverage)?);
+            failed += usize::from(!report.is_ok() || !self.proves_itself(path, report, coverage)?);
         }
         say(format!("{} ok, {failed} failed", paths.len() - failed));
         Ok(failed == 0)
@@ -116,11 +117,12 @@ impl ReplayArgs {
         for goal in point
             .map(Goal::Reach)
             .into_iter()
-            .chain(bug.map(Goal::Find))
+            .chain(bug.map(|it| Goal::Find(it, plan.by.clone())))
         {
             let what = match &goal {
                 Goal::Reach(point) => format!("reach `{point}`"),
-                Goal::Find(bug) => format!("find `{}`", bug.name),
+                Goal::Find(bug, None) => format!("find `{}`", bug.name),
+                Goal::Find(bug, Some(by)) => format!("find `{}` by `{by}`", bug.name),
             };
             match self.search(path, plan.seed, &goal, coverage)? {
                 Search::Met(seed) if seed == plan.seed => say(format!("{shown}  does {what}")),
@@ -145,7 +147,28 @@ impl ReplayArgs {
                 }
             }
         }
-        Ok(true)
+        Ok(!self.bugs || plan.finds.is_some() || self.needs_its_faults(path, plan)?)
+    }
+
+    /// Whether a plan misses its point when its faults are removed.
+    fn needs_its_faults(&self, path: &Path, mut plan: Plan) -> Result<bool> {
+        let Some(point) = plan.reaches.take() else {
+            return Ok(true);
+        };
+        plan.schedule.faults.clear();
+        plan.schedule.lost.clear();
+        let bare = self.settings.out.join("without-faults.toml");
+        write(&bare, plan)?;
+        let is_idle = Case::of_file(bare, None)
+            .in_child(&self.settings)?
+            .has_reached(&point);
+        if is_idle {
+            say(format!(
+                "{}  FAILED  reaches `{point}` without its faults, too\n  name a planted bug that it finds, or another point",
+                path.display()
+            ));
+        }
+        Ok(!is_idle)
     }
 
     fn search(
@@ -158,7 +181,7 @@ impl ReplayArgs {
         let (bug, first) = match goal {
             // The plan's own seed has run already.
             Goal::Reach(_) => (None, 1),
-            Goal::Find(bug) => (Some(*bug), 0),
+            Goal::Find(bug, _) => (Some(*bug), 0),
         };
         let seeds = (first..=self.tries).map(|step| own.wrapping_add(step) & SEED_MAX);
         let case = |seed, bug| Case::of_file(path, bug).with_seed(Some(seed));
@@ -167,22 +190,27 @@ impl ReplayArgs {
         while let Some((seed, report)) = runs.next() {
             let report = report?;
             match goal {
-                Goal::Reach(_) if !report.is_ok => return Ok(Search::Failed(report)),
+                Goal::Reach(_) if !report.is_ok() => return Ok(Search::Failed(report.into())),
                 Goal::Reach(point) if report.has_reached(point) => {
                     coverage.extend(&report);
                     return Ok(Search::Met(seed));
                 }
-                Goal::Find(_) if !report.is_ok && seed == own => return Ok(Search::Met(seed)),
-                Goal::Find(_) if !report.is_ok => {
+                Goal::Find(_, Some(by))
+                    if !report
+                        .failure
+                        .as_ref()
+                        .is_some_and(|it| it.oracles.contains(by)) => {}
+                Goal::Find(..) if !report.is_ok() && seed == own => return Ok(Search::Met(seed)),
+                Goal::Find(..) if !report.is_ok() => {
                     drop(runs);
                     let clean = case(seed, None).in_child(&self.settings)?;
-                    return Ok(if clean.is_ok {
+                    return Ok(if clean.is_ok() {
                         Search::Met(seed)
                     } else {
-                        Search::Failed(clean)
+                        Search::Failed(clean.into())
                     });
                 }
-                Goal::Reach(_) | Goal::Find(_) => {}
+                Goal::Reach(_) | Goal::Find(..) => {}
             }
         }
         Ok(Search::Missed)

@@ -13,10 +13,8 @@ use super::{
     Result, Settings,
     case::{Case, carry_out, reports},
     commit,
-    coverage::{self, Coverage},
-    say, seed, seeds,
-    user::Test,
-    write,
+    coverage::Coverage,
+    say, seed, seeds, write,
 };
 use crate::{mutants::Mutant, plan::Focus, run::Recording};
 
@@ -36,9 +34,12 @@ pub(super) struct RunArgs {
     /// Also record the messages between members.
     #[arg(long, conflicts_with = "seeds")]
     messages: bool,
-    /// Print which points of the code, faults and operations the runs have reached, and what the oracles have excused.
+    /// Print which points of the code, faults and operations the runs have reached.
     #[arg(long)]
     coverage: bool,
+    /// Print the result as one line of JSON, for a parent process.
+    #[arg(long, hide = true, conflicts_with = "seeds")]
+    json: bool,
     /// Write the trace to this file, whatever the verdict. Only for a single run.
     #[arg(long, value_name = "FILE", conflicts_with = "seeds")]
     trace: Option<PathBuf>,
@@ -91,15 +92,20 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
         write(path, history)?;
     }
     let mut report = case.judge(&plan, history, &args.settings.out)?;
-    if report.is_ok {
+    if report.is_ok() {
         report.text += &format!("  {elapsed:.1} s");
     }
-    Test::announce_verdict();
-    say(report.text);
-    if let Some(reached) = report.reached.filter(|_| args.coverage) {
-        say(coverage::line(&reached));
+    if args.coverage {
+        let mut coverage = Coverage::default();
+        coverage.extend(&report);
+        report.text += &format!("\n\n{}", coverage.summary());
     }
-    Ok(report.is_ok)
+    match args.json {
+        // The last line of a program may lack its end.
+        true => say(format!("\n{}", serde_json::to_string(&report)?)),
+        false => say(&report.text),
+    }
+    Ok(report.is_ok())
 }
 
 /// Says why a saved plan may not fail again: its comments name another commit, or a planted bug.
@@ -126,11 +132,9 @@ fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
     let mut failed = 0;
     for report in reports(cases, settings)? {
         let report = report?;
-        say(report.text);
-        if let Some(reached) = report.reached {
-            coverage.add(reached);
-        }
-        failed += usize::from(!report.is_ok);
+        say(&report.text);
+        coverage.extend(&report);
+        failed += usize::from(!report.is_ok());
     }
     let ok = cases.len() - failed;
     let elapsed = begin.elapsed().as_secs_f64();

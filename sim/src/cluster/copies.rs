@@ -20,7 +20,7 @@ use crate::disk::SimDisk;
 const POLL: Duration = Duration::from_millis(20);
 
 impl Cluster {
-    /// Runs a copy of each running member for this time. The oracles excuse nothing because of it.
+    /// Runs a copy of each running member for this time.
     pub async fn run_copies(&self, fault: u64, time: Duration) {
         let has_peers = |member: &Member| member.server().is_some_and(|it| it.members().len() > 1);
         let originals = self.members().filter(|(_, member)| has_peers(member));

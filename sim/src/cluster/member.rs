@@ -93,8 +93,6 @@ struct State {
     is_off: bool,
     /// Number of active faults that allow the member to halt.
     excuses: u64,
-    /// Number of such faults since the start of the run.
-    halting_faults: u64,
     /// Whether such a fault was active when the member halted.
     excused: bool,
     /// Number of acknowledged writes of the client that it has with `--generation`.
@@ -265,14 +263,7 @@ impl Member {
 
     /// Begins a fault that allows the member to halt.
     pub fn excuse(&self) {
-        let mut state = self.life.state();
-        state.excuses += 1;
-        state.halting_faults += 1;
-    }
-
-    /// Number of such faults since the start of the run.
-    pub fn halting_faults(&self) -> u64 {
-        self.life.state().halting_faults
+        self.life.state().excuses += 1;
     }
 
     /// Whether such a fault is active.

@@ -84,9 +84,9 @@ impl Observer for ApplyObserver {
 
     fn restored(&self, state: &StateMachine) {
         self.gauges.loaded(state);
-        self.lineage
-            .recorder
-            .installed(self.member, state.applied_index());
+        let recorder = &self.lineage.recorder;
+        recorder.installed(self.member, state.applied_index());
+        recorder.told(self.member, Told::Installs);
         self.record_state(state);
     }
 

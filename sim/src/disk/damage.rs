@@ -1,10 +1,10 @@
-//! Damage to any file, whether or not a cluster can survive it.
+//! Damage to the log, the checkpoints and the small files of a member.
 
 use std::{io, ops::Range};
 
-use quorate_storage::UNREADABLE_ERRNO;
+use quorate_storage::{DAMAGED_PREFIX, UNREADABLE_ERRNO};
 
-use super::{SEGMENT_HEADER_BYTES, SimDisk, rot::BATCH_MAGIC};
+use super::{CHECKPOINTS, SEGMENT_HEADER_BYTES, SEGMENTS, SimDisk};
 use crate::{
     history::DiskFault,
     plan::{Harm, Part},
@@ -21,8 +21,124 @@ const BATCH_HEADER_BYTES: usize = 24;
 const BATCH_NUMBER: Range<usize> = 8..16;
 const BATCH_LENGTH: Range<usize> = 16..20;
 
+/// First bytes of a log batch.
+const BATCH_MAGIC: &[u8] = b"QBAT";
+
+/// Probability, in percent, that the newest checkpoint is damaged if there is an older one.
+const NEWEST_ROTS_PERCENT: u64 = 50;
+
+/// A flipped bit.
+pub struct Rot {
+    /// Name of the damaged file.
+    name: String,
+    /// Offset of the damaged byte.
+    offset: usize,
+    /// Log index of the damaged checkpoint, if it is the newest one and the one before it is
+    /// intact.
+    pub newest_of_two: Option<u64>,
+    mask: u8,
+}
+
+impl Rot {
+    /// The record of this damage.
+    pub fn fault(&self) -> DiskFault {
+        let (file, offset) = (self.name.clone(), self.offset as u64);
+        DiskFault::Rots { file, offset }
+    }
+}
+
 impl SimDisk {
-    /// Damages a random place in this part. Returns `None` if the disk has no such part.
+    /// Flips a bit in a checkpoint, or in a log segment that is not one of the last two: damage at
+    /// the very end of the log looks like a write that was interrupted by a power failure. Returns
+    /// `None` if there is no such file.
+    pub fn rot(&self) -> Option<Rot> {
+        let (checkpoints, mut segments) = self.sound_files();
+        segments.truncate(segments.len().saturating_sub(2));
+        // Only the last two checkpoints matter: the log need not reach back to older ones.
+        let mut all = self.content.names();
+        all.retain(|name| checkpoint_index(name).is_some());
+        let newest_of_two = match &all[..] {
+            [.., older, newest] if checkpoints.ends_with(&[older.clone(), newest.clone()]) => {
+                checkpoint_index(newest)
+            }
+            _ => None,
+        };
+        let mut health = self.health();
+        let newest_rots = newest_of_two.is_some() && health.rot.chance(NEWEST_ROTS_PERCENT);
+        let name = if newest_rots {
+            checkpoints.last()?.clone()
+        } else {
+            let candidates = [&checkpoints[..], &segments[..]].concat();
+            if candidates.is_empty() {
+                return None;
+            }
+            health.rot.pick(&candidates)
+        };
+        let content = self.content.content(&name)?;
+        let used = content.iter().rposition(|byte| *byte != 0)?;
+        let offset = health.rot.between(0, used as u64) as usize;
+        health.rotten.insert(name.clone());
+        drop(health);
+        Some(Rot {
+            newest_of_two: newest_of_two.filter(|_| checkpoints.last() == Some(&name)),
+            ..self.flip(name, &content, offset)
+        })
+    }
+
+    /// Returns the intact checkpoints, with the newest one last, and the intact log segments in
+    /// use, in order.
+    fn sound_files(&self) -> (Vec<String>, Vec<String>) {
+        let mut names = self.content.names();
+        names.retain(|name| !self.health().rotten.contains(name));
+        let in_use = |name: &&String| {
+            name.starts_with(SEGMENTS)
+                && self
+                    .content
+                    .content(name)
+                    .is_some_and(|content| has_batches(&content))
+        };
+        let segments = names.iter().filter(in_use).cloned().collect();
+        names.retain(|name| checkpoint_index(name).is_some());
+        (names, segments)
+    }
+
+    /// Returns the last log index in the newest intact checkpoint.
+    pub fn newest_checkpoint(&self) -> Option<u64> {
+        let names = self.content.names().into_iter();
+        let intact = names.filter(|name| !self.health().rotten.contains(name));
+        intact.filter_map(|name| checkpoint_index(&name)).max()
+    }
+
+    /// Repairs the damage of [`Self::rot`], unless the member has set the file aside.
+    pub fn restore(&self, rot: &Rot) {
+        let aside = rot.name.replacen('/', &format!("/{DAMAGED_PREFIX}"), 1);
+        if self.content.content(&aside).is_none() {
+            self.health().rotten.remove(&rot.name);
+            self.content.flip_bits(&rot.name, rot.offset, rot.mask);
+        }
+    }
+
+    /// Whether the member has stored what it needs for a repair.
+    pub fn is_repairable(&self) -> bool {
+        let identity = self.content.content("member/identity");
+        identity.is_some_and(|text| String::from_utf8_lossy(&text).contains("\npeer "))
+    }
+
+    /// Flips a random bit of this byte.
+    fn flip(&self, name: String, content: &[u8], offset: usize) -> Rot {
+        // A byte that loses its only bit can look unwritten, like a sector that becomes zero.
+        let mask: u8 = 1 << self.health().rot.between(0, 7);
+        let mask = mask.rotate_left(u32::from(content[offset] == mask));
+        self.content.flip_bits(&name, offset, mask);
+        Rot {
+            name,
+            offset,
+            newest_of_two: None,
+            mask,
+        }
+    }
+
+    /// Damages a random place in this part, whether or not a cluster can survive that. Returns `None` if the disk has no such part.
     pub fn damage(&self, part: Part, how: Harm) -> Option<DiskFault> {
         let (mut checkpoints, mut segments) = self.sound_files();
         let file = match part {
@@ -63,11 +179,8 @@ impl SimDisk {
             }
             return Some(DiskFault::IsZeroed { file, offset });
         }
-        // A byte that loses its only bit can look unwritten, like a sector that becomes zero.
-        let mask: u8 = 1 << health.rot.between(0, 7);
-        let mask = mask.rotate_left(u32::from(content[at] == mask));
-        self.content.flip_bits(&file, at, mask);
-        Some(DiskFault::Rots { file, offset })
+        drop(health);
+        Some(self.flip(file, &content, at).fault())
     }
 
     /// Fails if a read includes an unreadable sector.
@@ -110,4 +223,17 @@ fn last_batch(segment: &[u8]) -> Option<Range<usize>> {
         batch_at(place.end).filter(|(next, _)| *next == number.wrapping_add(1))
     });
     batches.last().map(|(_, place)| place)
+}
+
+/// Returns the last log index in a checkpoint, taken from its name `checkpoint-INDEX-TERM`. Returns
+/// `None` for other files and for incomplete checkpoints.
+fn checkpoint_index(name: &str) -> Option<u64> {
+    let (index, term) = name.strip_prefix(CHECKPOINTS)?.split_once('-')?;
+    let number = |digits| u64::from_str_radix(digits, 16).ok();
+    number(term).and(number(index))
+}
+
+fn has_batches(segment: &[u8]) -> bool {
+    let batches = segment.get(SEGMENT_HEADER_BYTES as usize..);
+    batches.is_some_and(|batches| batches.starts_with(BATCH_MAGIC))
 }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::join_all;
 use madsim::time::sleep;
 use tokio::sync::RwLock;
 
@@ -69,6 +70,20 @@ impl Damages {
             self.disks.disk_breaks(number, DiskFault::IsSetBack);
         };
         self.while_down(number, true, down, replace).await;
+    }
+
+    pub(super) async fn lie_about_syncs(&self, time: Duration, down: Duration) {
+        let lies = self.cluster.members().map(async |(number, member)| {
+            let synced = member.disk().copy();
+            self.disks.disk_breaks(number, DiskFault::Lies);
+            sleep(time).await;
+            let forget = || {
+                member.disk().restore_files(synced);
+                self.disks.disk_is_well(number);
+            };
+            self.while_down(number, true, down, forget).await;
+        });
+        join_all(lies).await;
     }
 
     pub(super) fn flip_hash(&self, target: Target) {

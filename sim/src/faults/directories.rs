@@ -9,7 +9,7 @@ use quorate_ids::MemberId;
 use quorate_runtime::disk::memory::Files;
 use quorate_storage::Progress;
 
-use super::{Setup, disks::Disks};
+use super::{Applies, Setup, disks::Disks};
 use crate::{
     cluster::{Cluster, Member},
     history::{DiskFault, ProcessEvent},
@@ -47,19 +47,24 @@ impl Directories {
     /// Removes the data directory of a member. Does nothing if the member has no power, if another
     /// fault affects its disk, or if no other member knows its directory from the log yet: then it
     /// cannot be distinguished from a new member.
-    pub(super) async fn wipe(&self, target: Target, down: Duration, time: Duration) {
+    pub(super) async fn wipe(
+        &self,
+        target: Target,
+        down: Duration,
+        time: Duration,
+        alone: Applies<'_>,
+    ) {
         let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         if member.may_halt() || !self.is_known(number) || !member.crash() {
             return;
         }
         member.excuse();
-        let excuses = member.halting_faults();
         self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let files = member.disk().take_files();
         self.disks.disk_breaks(number, DiskFault::IsWiped);
-        self.refuses(number, excuses, REPLACED, time).await;
+        self.refuses(number, alone, REPLACED, time).await;
         self.disks.disk_is_well(number);
         self.restore_files(number, files);
     }
@@ -69,11 +74,9 @@ impl Directories {
     pub(super) async fn restore_copy(
         &self,
         target: Target,
-        age_ms: u64,
-        down_ms: u64,
-        for_ms: u64,
+        [age, down, time]: [Duration; 3],
+        alone: Applies<'_>,
     ) {
-        let [age, down, time] = [age_ms, down_ms, for_ms].map(Duration::from_millis);
         let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         let Some(server) = member.server() else {
@@ -88,21 +91,20 @@ impl Directories {
             return;
         }
         member.excuse();
-        let excuses = member.halting_faults();
         self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let files = member.disk().take_files();
         if self.is_remembered(number, copied) {
             member.disk().restore_files(copy);
             self.disks.disk_breaks(number, DiskFault::HasOldCopy);
-            self.refuses(number, excuses, OUT_OF_DATE, time).await;
+            self.refuses(number, alone, OUT_OF_DATE, time).await;
             self.disks.disk_is_well(number);
         }
         self.restore_files(number, files);
     }
 
     /// Starts the member again and again during `time`, and checks that it refuses each time.
-    async fn refuses(&self, number: u64, excuses: u64, why: &str, time: Duration) {
+    async fn refuses(&self, number: u64, alone: Applies<'_>, why: &str, time: Duration) {
         let member = self.cluster.member(number);
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
@@ -116,9 +118,8 @@ impl Directories {
             // The member has refused to start, could not reach another member, or its disk has
             // failed as well.
             if let Some(reason) = member.halt_reason() {
-                let alone = member.halting_faults() == excuses;
                 assert!(
-                    !alone || reason.contains(why),
+                    !alone() || reason.contains(why),
                     "n{number} has lost acknowledged state, but exits with another error: {reason}"
                 );
                 sleep(SUPERVISOR_PAUSE).await;

@@ -7,11 +7,11 @@ use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 
-use super::Setup;
+use super::{Applies, Setup};
 use crate::{
     cluster::{Cluster, Member},
-    disk::{Failure, Rot},
-    history::{DiskFault, Incident, ProcessEvent, reason::TOO_OLD},
+    disk::Failure,
+    history::{DiskFault, Incident, ProcessEvent},
     plan::{FileKind, Span, Target},
     recorder::Recorder,
 };
@@ -113,7 +113,7 @@ impl Disks {
     }
 
     /// Damages a file of a member. Does nothing if the member has no power.
-    pub(super) async fn rot(&self, target: Target, down: Duration) {
+    pub(super) async fn rot(&self, target: Target, down: Duration, alone: Applies<'_>) {
         let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         if !member.crash() {
@@ -122,13 +122,10 @@ impl Disks {
         self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let rot = member.disk().rot();
-        if let Some(Rot { name, offset, .. }) = &rot {
-            let (file, offset) = (name.clone(), *offset as u64);
-            self.disk_breaks(number, DiskFault::Rots { file, offset });
+        if let Some(rot) = &rot {
+            self.disk_breaks(number, rot.fault());
         }
-        let busy = member.may_halt();
         member.excuse();
-        let excuses = member.halting_faults();
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
         self.await_start(member).await;
@@ -137,15 +134,13 @@ impl Disks {
             .and_then(|rot| rot.newest_of_two)
             .is_some_and(|index| self.recorder.has_got_to(number, index));
         if let (Some(rot), Some(reason)) = (rot, member.halt_reason()) {
-            // The error must name the damaged file, so that the operator knows what to restore,
-            // unless another fault of the disk or an old release has stopped the member.
-            let alone = !busy && member.halting_faults() == excuses && !reason.contains(TOO_OLD);
+            // The error must name the damaged file, so that the operator knows what to restore.
             assert!(
-                !alone || reason.contains("log-") || reason.contains("checkpoint"),
+                !alone() || reason.contains("log-") || reason.contains("checkpoint"),
                 "n{number} has a damaged file, but its error does not name it: {reason}"
             );
             assert!(
-                !alone || !older_will_do,
+                !alone() || !older_will_do,
                 "n{number} does not start from its older checkpoint: {reason}"
             );
             member.disk().restore(&rot);

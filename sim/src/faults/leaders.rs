@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use madsim::time::{Instant, sleep};
 use quorate_net::reset_connections;
 
-use super::{Links, Setup, disks::Disks};
+use super::{Applies, Links, Setup, disks::Disks};
 use crate::{
     cluster::{Cluster, member_ip},
     history::{Incident, ProcessEvent},
@@ -42,7 +42,7 @@ impl Leaders {
         }
     }
 
-    pub(super) async fn kill(&self, target: Target, down: Duration, checked: bool) {
+    pub(super) async fn kill(&self, target: Target, down: Duration, checked: Applies<'_>) {
         let number = self.cluster.resolve(target);
         let was_leader = self.cluster.leader() == Some(number);
         if !self.cluster.member(number).kill() {
@@ -55,10 +55,10 @@ impl Leaders {
             self.cluster.member(number).restart();
         };
         let check = async {
-            if checked && was_leader && self.cluster.len() >= MEMBERS_MIN {
+            if checked() && was_leader && self.cluster.len() >= MEMBERS_MIN {
                 sleep(self.election / 2).await;
                 assert!(
-                    self.cluster.leader().is_some(),
+                    !checked() || self.cluster.leader().is_some(),
                     "n{number} was killed, but the others wait for the election timeout"
                 );
             }
@@ -100,14 +100,14 @@ impl Leaders {
         fault: u64,
         fsync_us: Span,
         time: Duration,
-        checked: bool,
+        checked: Applies<'_>,
     ) {
         let Some(number) = self.cluster.leader() else {
             return;
         };
         let check = async {
             let began = Instant::now();
-            while checked && self.cluster.len() >= MEMBERS_MIN && began.elapsed() < time {
+            while checked() && self.cluster.len() >= MEMBERS_MIN && began.elapsed() < time {
                 assert!(
                     began.elapsed() < HAND_OVER_LIMIT || self.cluster.leader() != Some(number),
                     "n{number} still leads with a slow disk"

@@ -120,6 +120,9 @@ impl Losses {
     /// Disarms the NOSPACE alarms of these members. Repeats this when no earlier request of such a member
     /// can arrive any more.
     pub async fn disarm_the_lost(&self, lost: &[u64], operator: &Mutex<Session>) {
+        if lost.is_empty() {
+            return;
+        }
         for again in [false, true] {
             if again {
                 sleep(LATE_ALARM + 2 * self.election).await;

@@ -14,6 +14,7 @@ mod membership;
 mod network;
 mod nodes;
 mod operations;
+mod overlaps;
 mod points;
 mod processes;
 mod repairs;
@@ -42,6 +43,7 @@ use self::{
     network::Network,
     nodes::Nodes,
     operations::Operations,
+    overlaps::{Active, Overlaps},
     points::CrashPoints,
     processes::Processes,
     repairs::Repairs,
@@ -60,6 +62,9 @@ pub use self::{links::Links, losses::Losses, roster::Roster};
 /// Syncs of this duration count as a fault even if they are the usual ones, in microseconds.
 const SLOW_FSYNC_US: u64 = 100_000;
 
+/// Tells whether an assertion about a fault applies, because no other fault has met it so far. Assertions of safety always apply.
+type Applies<'a> = &'a (dyn Fn() -> bool + Sync);
+
 /// Injects faults into a cluster. Clones share the same state.
 #[derive(Clone)]
 pub struct Injector {
@@ -72,6 +77,7 @@ pub struct Injector {
     pub roster: Roster,
     /// The faults that never end.
     pub losses: Losses,
+    overlaps: Overlaps,
     upgrades: Upgrades,
     remedies: Remedies,
     processes: Processes,
@@ -105,6 +111,7 @@ impl Injector {
             recorder: setup.recorder.clone(),
             roster: Roster::new(setup),
             losses: Losses::new(setup),
+            overlaps: Overlaps::default(),
             upgrades: Upgrades::new(setup),
             remedies: Remedies::new(setup),
             processes: Processes::new(setup),

@@ -10,12 +10,11 @@ use std::{
 
 use madsim::time::{TimeHandle, sleep};
 
-use super::{Setup, disks::Disks};
+use super::{Applies, Setup, disks::Disks};
 use crate::{
-    cluster::{Cluster, Member},
-    disk::Rot,
-    history::{DiskFault, ProcessEvent, reason::TOO_OLD},
-    plan::{Release, Target},
+    cluster::Cluster,
+    history::{ProcessEvent, reason::TOO_OLD},
+    plan::Target,
     recorder::Recorder,
 };
 
@@ -43,7 +42,7 @@ impl Repairs {
     }
 
     /// Damages a file, and starts the member until it runs, as a supervisor would.
-    pub(super) async fn damage_log(&self, target: Target, down: Duration) {
+    pub(super) async fn damage_log(&self, target: Target, down: Duration, alone: Applies<'_>) {
         let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         let is_minority = 2 * (self.damaged.load(Relaxed) + 1) < self.cluster.len();
@@ -54,33 +53,23 @@ impl Repairs {
         self.recorder.process(number, ProcessEvent::LosesPower);
         // The power failure may have undone the last change of the identity file.
         if member.disk().is_repairable()
-            && let Some(Rot { name, offset, .. }) = member.disk().rot()
+            && let Some(rot) = member.disk().rot()
         {
-            let (file, offset) = (name, offset as u64);
-            self.disks
-                .disk_breaks(number, DiskFault::Rots { file, offset });
+            self.disks.disk_breaks(number, rot.fault());
         }
         self.damaged.fetch_add(1, Relaxed);
         member.excuse();
         sleep(down).await;
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
-        while member.server().is_none() {
+        while member.server().is_none() && TimeHandle::current().elapsed() < self.patience {
             let reason = member.halt_reason();
-            // An `install` fault may have downgraded the member, which then refuses to start until it is upgraded.
-            let is_too_old = reason.as_ref().is_some_and(|it| it.contains(TOO_OLD));
-            if is_too_old {
-                member.install(Release::NEWEST);
-            }
-            // The plan may also let an fsync fail during the repair. The process then exits with `ENDED`.
-            let is_expected =
-                |it: &String| is_too_old || it.contains("needs a majority") || it == Member::ENDED;
             assert!(
-                reason.as_ref().is_none_or(is_expected)
-                    && TimeHandle::current().elapsed() < self.patience,
+                !alone() || reason.is_none(),
                 "n{number} does not repair itself: {reason:?}"
             );
-            if reason.is_some() {
+            // The operator upgrades a member that is too old.
+            if reason.is_some_and(|it| !it.contains(TOO_OLD)) {
                 self.recorder.process(number, ProcessEvent::StartsAgain);
                 member.restart_halted();
             }

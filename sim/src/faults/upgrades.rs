@@ -44,7 +44,11 @@ impl Upgrades {
         let number = self.cluster.resolve(target);
         self.cluster.member(number).install(release);
         match kills {
-            true => self.leaders.kill(Target::Member(number), down, false).await,
+            true => {
+                self.leaders
+                    .kill(Target::Member(number), down, &|| false)
+                    .await
+            }
             false => self.processes.restart(Target::Member(number), down).await,
         }
     }

@@ -161,7 +161,7 @@ pub enum Incident {
         /// Its successor.
         to: u64,
     },
-    /// An event that must not disturb the members, so that it excuses nothing.
+    /// An event that does not disturb the members.
     Harmless(String),
     /// A step of the operator that may disturb all members for a moment, such as a change of the
     /// members. An unknown fault in a trace is parsed as this variant.
@@ -245,6 +245,8 @@ pub enum DiskFault {
     },
     /// The data directory was replaced by an older copy for good, which nobody may be able to notice.
     IsSetBack,
+    /// Syncs complete, but the next power failure loses their data.
+    Lies,
 }
 
 /// Links that are cut.
@@ -318,18 +320,6 @@ pub enum SlowLinks {
 }
 
 impl Incident {
-    /// Whether this can excuse what members do afterwards. What they do by themselves cannot.
-    pub fn is_cause(&self) -> bool {
-        !matches!(
-            self,
-            Self::Process {
-                event: ProcessEvent::Halts(_),
-                ..
-            } | Self::ChangeRefused { .. }
-                | Self::Harmless(_)
-        )
-    }
-
     /// Whether this begins a fault that lasts until [its end](Self::ends), or for good.
     pub fn lasts(&self) -> bool {
         match self {

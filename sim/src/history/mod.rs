@@ -11,6 +11,7 @@ mod lineages;
 mod node;
 mod op;
 mod operations;
+mod periods;
 mod queue;
 mod record;
 mod stats;
@@ -24,8 +25,9 @@ pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure, etcd_write};
 pub use node::NodeEvent;
 pub use op::{Body, Range, Request, Response, without_password, without_prev};
 pub use operations::Operation;
+pub use periods::Period;
 pub use queue::{Observation, Place, QueueAnswer, QueueCall, Queueing, below};
-pub use record::{LeaseChange, Outcome, Record, WatchEnd, WatchOpen, What, reason};
+pub use record::{Bounds, LeaseChange, Outcome, Record, WatchEnd, WatchOpen, What, reason};
 pub use stats::Stats;
 pub use text::{Text, result_text};
 pub use told::{Fill, GenerationEvent, Poll, Progress, RaftView, Severity, Told};
@@ -71,10 +73,18 @@ impl History {
         })
     }
 
-    /// What clients can expect of a member that is in no trouble. `None` if the history has no `pace` record.
+    /// What clients can expect of a member that owes them service. `None` if the history has no `pace` record.
     pub fn pace(&self) -> Option<crate::plan::Pace> {
         self.records.iter().find_map(|record| match record.what {
             What::Pace(pace) => Some(pace),
+            _ => None,
+        })
+    }
+
+    /// The bounds for faults that last. `None` if the history has no `bounds` record.
+    pub fn bounds(&self) -> Option<Bounds> {
+        self.records.iter().find_map(|record| match record.what {
+            What::Bounds(bounds) => Some(bounds),
             _ => None,
         })
     }

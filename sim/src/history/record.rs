@@ -7,7 +7,7 @@ use quorate_core::{
 };
 
 use super::{Beginning, Incident, NodeEvent, Observation, Request, Response, Told};
-use crate::plan::Pace;
+use crate::plan::{Expectation, Pace};
 
 /// An observation with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -229,18 +229,13 @@ pub enum What {
     },
     /// The first state of a lineage other than the first.
     Begins(Beginning),
-    /// What members must keep to during faults; see [`Lasting`](crate::plan::Lasting).
-    Bounds {
-        /// The period in which a sound majority serves.
-        serve_ms: u64,
-        /// Additional time for throttled links.
-        catch_up_ms: u64,
-        /// The size of a member's files.
-        disk_bytes: u64,
-    },
+    /// What members must keep to during faults.
+    Bounds(Bounds),
+    /// Members have a duty in some period. The place of this record in the history has no meaning.
+    Expects(Expectation),
     /// The members whose data directories were used for `--force-new-cluster` or for a salvage.
     Directories(Vec<u64>),
-    /// What clients can expect of a member that is in no trouble.
+    /// What clients can expect of a member that owes them service.
     Pace(Pace),
     /// The keys that the salvage, with which this lineage begins, has listed as missing.
     Lacks(Vec<Bytes>),
@@ -265,13 +260,24 @@ pub enum What {
         /// How often members reached it.
         times: u64,
     },
-    /// All faults have ended: every link works, and every member runs except the lost ones.
+    /// The clients stop. All faults have ended: every link works, and every member runs except the lost ones.
     Quiet {
         /// How long a correct cluster may take from now on to recover, milliseconds.
         bound_ms: u64,
         /// Members that have failed permanently and need not recover.
         lost: Vec<u64>,
     },
+}
+
+/// The bounds of a plan with [`Lasting`](crate::plan::Lasting).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bounds {
+    /// The longest gap in the service.
+    pub serve_ms: u64,
+    /// Additional time for throttled links.
+    pub catch_up_ms: u64,
+    /// The size of a member's files.
+    pub disk_bytes: u64,
 }
 
 /// The outcome of an operation, from its client's point of view.

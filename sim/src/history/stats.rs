@@ -2,10 +2,13 @@
 
 use std::fmt;
 
-use super::{History, Incident, Outcome, What};
+use serde::{Deserialize, Serialize};
+
+use super::{History, Incident, Outcome, Period, What};
+use crate::plan::Duty;
 
 /// Statistics of a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stats {
     /// Operations started by clients.
     pub ops: u64,
@@ -25,6 +28,8 @@ pub struct Stats {
     pub applied: u64,
     /// Simulated time, nanoseconds.
     pub elapsed_ns: u64,
+    /// The part of it in which a healthy core was judged.
+    pub healthy_ns: u64,
 }
 
 impl Stats {
@@ -32,6 +37,11 @@ impl Stats {
     pub fn of(history: &History) -> Self {
         let mut stats = Self {
             elapsed_ns: history.end_ns(),
+            healthy_ns: history
+                .periods(Duty::Healthy)
+                .iter()
+                .map(Period::length_ns)
+                .sum(),
             ..Self::default()
         };
         for record in history.records() {
@@ -63,11 +73,11 @@ impl Stats {
 impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let unknown = self.ops - self.ok - self.failed;
-        let seconds = self.elapsed_ns as f64 / 1e9;
+        let [seconds, healthy] = [self.elapsed_ns, self.healthy_ns].map(|it| it as f64 / 1e9);
         write!(
             f,
             "{} ops ({} ok, {} refused, {unknown} unknown), {} watch events, {} faults \
-             ({} of disks), {} elections, {} applied, {seconds:.1} s simulated",
+             ({} of disks), {} elections, {} applied, {seconds:.1} s simulated ({healthy:.1} s healthy)",
             self.ops,
             self.ok,
             self.failed,

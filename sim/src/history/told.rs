@@ -47,6 +47,8 @@ pub enum Told {
         /// The retention of the plan, in milliseconds, if it has one.
         retention_ms: Option<u64>,
     },
+    /// It replaces its state with a snapshot.
+    Installs,
     /// It applies the raise to this revision, with which a restored or forced cluster begins.
     Raises(i64),
     /// Its state has grown, and the next write may exceed a limit of the plan.

@@ -2,12 +2,12 @@
 //! dropped. A line is due at the first write to the file after the acknowledgement, or when the member has
 //! stopped in order. No revision has two lines.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{Finding, Tally};
+use super::Finding;
 use crate::history::{History, Told, What};
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let (mut lines, mut dropped) = (BTreeMap::new(), BTreeMap::<u64, u64>::new());
     for (record, _, member, told) in history.reports() {
         let Told::Audits {
@@ -38,7 +38,6 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
             continue;
         }
         if !is_due(history, member, op.invoke_record, end) {
-            tally.excuse("not-yet-written", 1);
             continue;
         }
         if *excuses == 0 {
@@ -64,16 +63,4 @@ fn is_due(history: &History, own: u64, request: usize, response: usize) -> bool 
         _ => None,
     });
     next.unwrap_or(false)
-}
-
-/// The number of writes that members with an audit log have acknowledged.
-pub(super) fn writes(history: &History) -> u64 {
-    let audits = history
-        .reports()
-        .filter(|it| matches!(it.3, Told::Audits { .. }));
-    let members: BTreeSet<u64> = audits.map(|(_, _, member, _)| member).collect();
-    let operations = history.operations().into_iter();
-    operations
-        .filter(|it| it.wrote() && members.contains(&it.member))
-        .count() as u64
 }

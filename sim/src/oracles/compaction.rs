@@ -177,15 +177,3 @@ fn told(operations: &[Operation<'_>]) -> Vec<(u64, i64, usize)> {
     }
     told
 }
-
-/// The number of reads that were refused as compacted, or have returned an earlier revision as linearizable ones.
-pub(super) fn reads(history: &History) -> u64 {
-    let is_counted = |read: &&Operation<'_>| match (read.request, read.end) {
-        (Request::Range(range), Some((.., Outcome::Ok(_)))) => {
-            range.request.revision != 0 && read.is_linearizable()
-        }
-        (Request::Range(_), Some((.., Outcome::Failed(text)))) => text.contains(reason::COMPACTED),
-        _ => false,
-    };
-    history.operations().iter().filter(is_counted).count() as u64
-}

@@ -10,15 +10,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Finding, Tally, ledger::Ledger, seconds, stall};
+use super::{Finding, ledger::Ledger, seconds, stall};
 use crate::history::{History, Incident, ProcessEvent, Quiet, RaftView, Told, WatchOpen, What};
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     if history.members().is_empty() {
         return Ok(());
     }
     if history.is_abandoned() || history.panic().is_some() {
-        tally.excuse("abandoned", 1);
         return Ok(());
     }
     let Some(quiet) = history.quiet() else {

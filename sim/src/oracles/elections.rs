@@ -1,28 +1,31 @@
-//! Checks that a leader is replaced only for a reason: when its term ends, it or half of the voters are in
-//! [trouble](super::troubles), the operator intervenes, or its successor has a higher priority.
-//!
-//! Reset connections, equally slow disks, alarms, and a member that halts by itself are no reason.
+//! Checks that no leader is elected in a period with [`Duty::NoElection`], except for one with a higher priority.
 
-use super::{Finding, Tally, seconds, troubles::Troubles};
-use crate::history::History;
+use super::{Finding, priorities, seconds};
+use crate::{
+    history::{History, What},
+    plan::Duty,
+};
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
-    if history.members().is_empty() {
-        return Ok(());
+pub(super) fn check(history: &History) -> Result<(), Finding> {
+    let (periods, priorities) = (history.periods(Duty::NoElection), priorities::of(history));
+    let (mut old_term, mut old_priority) = (0, None);
+    for (record, entry) in history.records().iter().enumerate() {
+        let What::Leader { member, term } = entry.what else {
+            continue;
+        };
+        if term <= old_term {
+            continue;
+        }
+        let priority = priorities.get(&member);
+        let is_owed = (periods.iter()).any(|it| (it.from_ns..=it.to_ns).contains(&entry.at_ns));
+        if is_owed && priority <= old_priority {
+            let text = format!(
+                "n{member} was elected for term {term} at {}, although no election was needed",
+                seconds(entry.at_ns)
+            );
+            return Finding::err(text, [record]);
+        }
+        (old_term, old_priority) = (term, priority);
     }
-    let troubles = Troubles::of(history);
-    tally.excuse_time(history, |at_ns| {
-        Some(troubles.deposing(at_ns..=at_ns)?.name())
-    });
-    let Some([old, new]) = troubles.unexplained_election else {
-        return Ok(());
-    };
-    let text = format!(
-        "n{} was elected for term {} at {}, although the leader of term {} was healthy",
-        new.member,
-        new.term,
-        seconds(new.since_ns),
-        old.term
-    );
-    Finding::err(text, [old.record, new.record])
+    Ok(())
 }

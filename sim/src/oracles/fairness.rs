@@ -5,8 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Tally, troubles::Troubles};
-use crate::history::{History, Request, Told, What};
+use super::Finding;
+use crate::{
+    history::{History, Request, Told, What},
+    plan::Duty,
+};
 
 /// While a put travels, waits for a turn and is committed, each member may fill its window this often.
 const WINDOWS_MAX: u64 = 4;
@@ -14,7 +17,7 @@ const WINDOWS_MAX: u64 = 4;
 /// The entries of leaders, and those of a flow that finishes its turn.
 const OTHER_ENTRIES_MAX: u64 = 30;
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let Some(window) = window(history) else {
         return Ok(());
     };
@@ -33,7 +36,7 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
             records.entry(revision).or_insert(record);
         }
     }
-    let troubles = Troubles::of(history);
+    let periods = history.periods(Duty::Service);
     for put in history.operations() {
         let (Request::Put(_), Some((end_ns, response))) = (put.request, put.acknowledged()) else {
             continue;
@@ -44,12 +47,9 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         };
         let (term, index) = entries[record];
         let between = index.saturating_sub(before.1 + 1);
-        if let Some(cause) = troubles.slowing(put.member, put.invoke_ns..=end_ns) {
-            tally.excuse(cause.name(), 1);
-        } else if term != before.0 {
-            // A put is proposed again after a change of the leader, which other oracles judge.
-            tally.excuse("election", 1);
-        } else if between > most {
+        let is_owed = (periods.iter()).any(|it| it.covers(put.member, put.invoke_ns, end_ns));
+        // A put is proposed again after a change of the leader, which other oracles judge.
+        if is_owed && term == before.0 && between > most {
             let text = format!(
                 "op{} waited for {between} other entries, although at most {most} may come first",
                 put.id
@@ -65,14 +65,4 @@ fn window(history: &History) -> Option<u64> {
         Told::Flooded { window, .. } => Some(*window),
         _ => None,
     })
-}
-
-/// The number of acknowledged puts, if there are floods.
-pub(super) fn puts(history: &History) -> u64 {
-    let operations = window(history)
-        .into_iter()
-        .flat_map(|_| history.operations());
-    operations
-        .filter(|it| matches!(it.request, Request::Put(_)) && it.wrote())
-        .count() as u64
 }

@@ -24,37 +24,33 @@ use quorate_core::{
 };
 
 use super::{
-    Finding, Tally,
+    Finding,
     clocks::Clocks,
     lateness::{Lateness, Life},
     ledger::Ledger,
     model::State,
     remaining::check_remaining,
     seconds,
-    troubles::Troubles,
 };
-use crate::history::{Body, History, LeaseChange, Operation, Outcome, Request, Text, What, reason};
+use crate::history::{Body, History, LeaseChange, Operation, Outcome, Request, Text, reason};
 
 /// How long after its answer a keep-alive may renew the lease again. Members forward keep-alives to
 /// the leader, and repeat them if the connection breaks; the leader may still receive the first one.
 /// A broken connection is closed after 6 seconds.
 const REPEATED_NS: u64 = 6_000_000_000;
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let operations = history.operations();
     let ledger = Ledger::of(history)?;
     let clocks = Clocks::of(history);
     check_keys(&ledger)?;
-    let troubles = Troubles::of(history);
-    let leases = Lease::all(&operations, &ledger, &troubles);
-    let lateness = Lateness::of(history, &ledger, &clocks, &troubles);
+    let leases = Lease::all(&operations, &ledger);
+    let lateness = Lateness::of(history, &ledger, &clocks);
+    // The keep-alives of programs are not recorded.
     let knows_renewals = !history.has_programs();
     for lease in leases.values() {
-        match lease.life() {
-            None => {}
-            Some(_) if !knows_renewals => tally.excuse("programs", 1),
-            Some(_) if lease.unknown_renewal => tally.excuse("unanswered-keep-alive", 1),
-            Some(life) => lateness.ends_in_time(&life, tally)?,
+        if let Some(life) = lease.life().filter(|_| knows_renewals) {
+            lateness.ends_in_time(&life)?;
         }
         lease.check_not_early(&clocks)?;
         lease.check_not_revived()?;
@@ -62,16 +58,6 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
     }
     check_remaining(history, &operations)?;
     check_reads(&operations, &leases)
-}
-
-pub(super) fn grants(history: &History) -> u64 {
-    let changes = history.records().iter().flat_map(|it| match &it.what {
-        What::Committed { leases, .. } => &leases[..],
-        _ => &[],
-    });
-    changes
-        .filter(|it| matches!(it, LeaseChange::Granted { .. }))
-        .count() as u64
 }
 
 /// Everything known about one lease. Each ID is granted at most once.
@@ -86,8 +72,6 @@ struct Lease<'a> {
     last_renewal_ns: u64,
     /// The latest renewal in the log that may be the repetition of an answered request, nanoseconds.
     repeated_renewal_ns: u64,
-    /// Whether an unanswered or failed request may have renewed it at any later time.
-    unknown_renewal: bool,
     /// Requests that may have revoked it.
     revokes: Vec<&'a Operation<'a>>,
     /// Observations that it had ended.
@@ -112,11 +96,7 @@ struct End {
 }
 
 impl<'a> Lease<'a> {
-    fn all(
-        operations: &'a [Operation<'a>],
-        ledger: &Ledger<'_>,
-        troubles: &Troubles,
-    ) -> BTreeMap<i64, Self> {
+    fn all(operations: &'a [Operation<'a>], ledger: &Ledger<'_>) -> BTreeMap<i64, Self> {
         let mut leases: BTreeMap<i64, Self> = BTreeMap::new();
         for operation in operations {
             if let Request::LeaseGrant { lease, .. } = operation.request {
@@ -126,7 +106,7 @@ impl<'a> Lease<'a> {
                 });
             }
             if let Some(lease) = named(operation.request).and_then(|id| leases.get_mut(&id)) {
-                lease.note(operation, troubles);
+                lease.note(operation);
             }
         }
         for entry in &ledger.log {
@@ -147,7 +127,7 @@ impl<'a> Lease<'a> {
         leases
     }
 
-    fn note(&mut self, operation: &'a Operation<'a>, troubles: &Troubles) {
+    fn note(&mut self, operation: &'a Operation<'a>) {
         let records = operation.records();
         let from_ns = operation.invoke_ns;
         match (operation.request, operation.body()) {
@@ -176,13 +156,6 @@ impl<'a> Lease<'a> {
             let until_ns = operation.end.map_or(from_ns, |(at_ns, _, _)| at_ns);
             self.last_renewal_ns = self.last_renewal_ns.max(until_ns);
         }
-        // A failed request may still reach the leader, but only a fault can hold it up for long.
-        let end_ns = operation.end.map_or(u64::MAX, |(at_ns, _, _)| at_ns);
-        self.unknown_renewal |= matches!(operation.request, Request::LeaseKeepAlive(_))
-            && !matches!(operation.end, Some((_, _, Outcome::Ok(_))))
-            && troubles
-                .slowing(operation.member, from_ns..=end_ns)
-                .is_some();
         if let (Some(granted_ns), Some((by_ns, _, outcome))) = (self.granted_ns, operation.end)
             && from_ns > granted_ns
             && says_gone(outcome)
@@ -217,7 +190,7 @@ impl<'a> Lease<'a> {
 
     /// The period from its last known renewal to its expiry, if it has expired.
     fn life(&self) -> Option<Life> {
-        let (granted_ns, ttl_s, grant) = self.logged_grant?;
+        let (granted_ns, ttl_s, _) = self.logged_grant?;
         let (ended_ns, end) = self.logged_end?;
         let renewed_ns = granted_ns
             .max(self.last_renewal_ns)
@@ -226,7 +199,6 @@ impl<'a> Lease<'a> {
         known.then_some(Life {
             lease: self.id,
             ttl_ns: ttl_ns(ttl_s),
-            grant,
             renewed_ns,
             ended_ns,
             end,

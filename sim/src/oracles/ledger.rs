@@ -34,7 +34,6 @@ pub(super) struct Revision {
 
 /// A committed entry.
 pub(super) struct LogEntry<'a> {
-    pub(super) index: u64,
     pub(super) term: u64,
     pub(super) revision: i64,
     pub(super) events: &'a [Event],
@@ -196,7 +195,6 @@ fn committed(history: &History, inherited: i64, first: i64) -> Result<Vec<LogEnt
             continue;
         };
         let entry = LogEntry {
-            index: *index,
             term: *term,
             revision: *revision,
             events,

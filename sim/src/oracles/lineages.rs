@@ -22,7 +22,7 @@ use std::{
 use bytes::Bytes;
 use quorate_core::kv::KeyValue;
 
-use super::{Finding, Tally, clocks::Clocks, ledger::Ledger, seconds, set_back};
+use super::{Finding, clocks::Clocks, ledger::Ledger, seconds, set_back};
 use crate::history::{
     Beginning, DiskFault, FIRST_LINEAGE, History, Incident, Lineage, Outcome, Procedure,
     ProcessEvent, Text as _, Told, What, etcd_write, reason,
@@ -35,7 +35,7 @@ const REFUSAL_NS: u64 = 4_000_000_000;
 /// The time that running members may need to call a founder that has returned.
 const LISTEN_NS: u64 = 5_000_000_000;
 
-pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
     for lineage in lineages {
         let history = &*lineage.history;
         let parent = history.beginning().and_then(|(beginning, record)| {
@@ -52,7 +52,6 @@ pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), F
                         record,
                         history,
                         &sources(beginning, parent, lineages),
-                        tally,
                     )
                     .and(check_etcd(lineage, beginning, record))
                     .and(check_tokens(history)),
@@ -112,7 +111,6 @@ fn check_keys(
     record: usize,
     history: &History,
     sources: &[&History],
-    tally: &mut Tally,
 ) -> Result<(), Finding> {
     // Other oracles report a parent whose revisions contradict each other.
     let Some(Ok(ledger)) = sources.last().map(|it| Ledger::of(it)) else {
@@ -125,7 +123,6 @@ fn check_keys(
         Procedure::Forced | Procedure::Salvaged | Procedure::SalvagedWhole
     );
     if keeps_uncommitted && sources.iter().any(|it| set_back::has_doubt(it)) {
-        tally.excuse("set-back", 1);
         return Ok(());
     }
     if beginning.how == Procedure::SalvagedWhole && promised < ledger.last() {
@@ -138,7 +135,6 @@ fn check_keys(
             .iter()
             .any(|it| has_replaced_entries(it, directories(history), promised));
     if promised > ledger.last() || may_be_replaced {
-        tally.excuse("uncommitted-entries", 1);
         return match keeps_uncommitted {
             true => Ok(()),
             false => Finding::err(format!("revision {promised} was never committed"), [record]),

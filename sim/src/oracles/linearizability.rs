@@ -21,7 +21,7 @@ use quorate_core::{
 };
 
 use super::{
-    Finding, Tally,
+    Finding,
     floors::{Floor, Shown, floors, place},
     ledger::{Ledger, Revision},
     matching,
@@ -32,7 +32,7 @@ use crate::history::{
     Body, History, Operation, Request, Response, Text, result_text, without_prev,
 };
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let operations = history.operations_with_writes();
     let ledger = Ledger::of(history)?;
     let floors = floors(&operations, &ledger);
@@ -46,8 +46,7 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
     if let Some(keys) = history.keys_beside_programs() {
         let is_known =
             |revision: &Revision| revision.events.iter().any(|it| keys.contains(it.key()));
-        let of_programs = replay.unclaimed.extract_if(.., |(it, _)| !is_known(it));
-        tally.excuse("programs", of_programs.count() as u64);
+        replay.unclaimed.retain(|(it, _)| is_known(it));
     }
     writers.extend(replay.explain(&floors)?);
     check_future(&operations, &ledger, &writers)

@@ -2,47 +2,32 @@
 //!
 //! Operators should be able to rely on these messages. Therefore, the code of each one must be in the tables
 //! below, together with what explains it. There is no wildcard entry: an unexpected message is a violation.
-//!
-//! The tally counts the time in which a member may not log that it has no leader. Messages about other members, about
-//! requests that have timed out, and about disks can have a reason in that time, too.
 
-use super::{
-    Finding, Tally, auth, seconds,
-    troubles::{
-        Cause::{
-            self, BackupStore, Damage, FailedSync, FailedWrite, FullDisk, PowerLoss, SlowDisk,
-            SlowDisks, Stall, ValueDamage, WrongHash,
-        },
-        Trouble, Troubles,
-    },
+use super::{Finding, auth, seconds};
+use crate::{
+    history::{DiskFault, History, Incident, ProcessEvent, Request, Severity, Told},
+    plan::Duty,
 };
-use crate::history::{DiskFault, History, Incident, Request, Severity, Told};
-
-/// How long a member may wait for something before it reports the failure.
-const PATIENCE_NS: u64 = 12_000_000_000;
-
-/// The error of a dial during the fault `no-new-connections`. Nothing else in the simulator causes it.
-const NOT_RESOLVED: &str = "the name cannot be resolved";
+use Harm::{
+    BackupStore, Damage, FailedSync, FailedWrite, FullDisk, PowerLoss, SlowDisk, Stall,
+    ValueDamage, WrongHash,
+};
 
 /// What explains a message.
 #[derive(Clone, Copy)]
 enum Reason {
-    /// A trouble of this member, of its leader, or of a majority.
-    Trouble,
-    /// Such a trouble, or one of these kinds, while the member has waited for a request.
-    Timeout(&'static [Cause]),
-    /// A trouble of this member, of the one whose address is in the message, or of the link between them.
-    Peer,
-    /// A trouble of any member.
-    AnyTrouble,
-    /// A recent fault of this member of one of these kinds.
-    Recent(&'static [Cause]),
-    /// An earlier one, however long ago: damage stays until it is found.
-    Earlier(&'static [Cause]),
-    /// Such a fault of any member.
-    Anywhere(&'static [Cause]),
-    /// The state has been near a limit of the plan, or there was a fault of one of these kinds.
-    Limit(&'static [Cause]),
+    /// The member is not in a healthy core.
+    Storm,
+    /// That, or another member is not.
+    Outsider,
+    /// The member is not in a healthy core, and has had one of these harms.
+    Passing(&'static [Harm]),
+    /// The member has had one of these harms, however long ago: damage stays until it is found.
+    Earlier(&'static [Harm]),
+    /// Any member has had one.
+    Anywhere(&'static [Harm]),
+    /// The state has been near a limit of the plan, or the member has had one of these harms.
+    Limit(&'static [Harm]),
     /// A prefix has a quota.
     Quota,
     /// A procedure or a mistake of the operator, which has begun or abandoned a lineage.
@@ -55,40 +40,88 @@ enum Reason {
     Login,
 }
 
+/// The kinds of fault that have messages of their own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Harm {
+    PowerLoss,
+    FailedWrite,
+    FailedSync,
+    Stall,
+    /// Also a CPU limit, under which syncs seem slow.
+    SlowDisk,
+    FullDisk,
+    /// Files other than those of values are damaged.
+    Damage,
+    ValueDamage,
+    WrongHash,
+    BackupStore,
+}
+
+/// Returns the harm that an incident does, and its member. Without a member, it harms all.
+fn harm(incident: &Incident) -> Option<(Harm, Option<u64>)> {
+    use DiskFault as Disk;
+    let (harm, member) = match incident {
+        Incident::Process {
+            member,
+            event: ProcessEvent::LosesPower | ProcessEvent::LosesPowerAt(_) | ProcessEvent::Fails,
+        } => (PowerLoss, member),
+        Incident::DiskBreaks { member, fault } => match fault {
+            Disk::WriteFails => (FailedWrite, member),
+            Disk::SyncFails => (FailedSync, member),
+            Disk::Stalls(_) | Disk::StallsForGood | Disk::FilesStall(_) => (Stall, member),
+            Disk::IsFull(_) => (FullDisk, member),
+            Disk::Rots { .. } | Disk::IsZeroed { .. } | Disk::IsUnreadable { .. } => {
+                (Damage, member)
+            }
+            Disk::ReadsFail(_)
+            | Disk::ValuesRot(_)
+            | Disk::HasBadSector(_)
+            | Disk::LosesFile(_) => (ValueDamage, member),
+            Disk::IsWiped | Disk::HasOldCopy | Disk::IsSetBack | Disk::Lies => return None,
+        },
+        Incident::SyncsSlow { member, .. } => (SlowDisk, member),
+        Incident::HashFlips { member } => (WrongHash, member),
+        Incident::AllSyncsSlow => return Some((SlowDisk, None)),
+        Incident::BackupStoreFails => return Some((BackupStore, None)),
+        _ => return None,
+    };
+    Some((harm, Some(*member)))
+}
+
 fn warning(code: &str) -> Option<Reason> {
     Some(match code {
         "cluster-id-mismatch" | "origin-mismatch" | "ignored-by-peer" => Reason::Lineages,
         "takeover-waits" | "takeover-not-compared" => Reason::Lineages,
         "force-removes-members" | "force-repeated" => Reason::Lineages,
         "force-drops-log-end" | "old-log-damaged" => Reason::Earlier(&[Damage]),
-        "cannot-connect" => Reason::Peer,
-        "no-leader" | "takeover-without-state" => Reason::Trouble,
-        // A link works in one direction only.
-        "leader-unreachable" | "member-unreachable" | "leader-hands-over" => Reason::Trouble,
-        // A member that has not taken part yet counts as troubled.
-        "not-joined" | "auto-join-waits" | "members-unknown" => Reason::Trouble,
-        "member-replaced" | "learner-replaced" => Reason::Trouble,
-        // An address is outdated, or a member has replaced another one at its URL.
-        "call-misdirected" => Reason::AnyTrouble,
-        "auto-compaction-failed"
-        | "health-check-failed"
-        | "member-stalled"
-        | "peers-unreachable" => Reason::Timeout(&[]),
-        "backups-not-removed" => Reason::Recent(&[BackupStore]),
+        "cannot-connect" | "member-unreachable" | "peers-unreachable" | "call-misdirected" => {
+            Reason::Outsider
+        }
+        "no-leader" | "leader-unreachable" | "leader-hands-over" | "member-stalled" => {
+            Reason::Storm
+        }
+        "not-joined" | "auto-join-waits" | "members-unknown" | "takeover-without-state" => {
+            Reason::Storm
+        }
+        "member-replaced" | "learner-replaced" => Reason::Storm,
+        "auto-compaction-failed" | "health-check-failed" => Reason::Storm,
+        "backups-not-removed" => Reason::Passing(&[BackupStore]),
         "backups-in-doubt" => Reason::MisledBackups,
-        "disk-slow" => Reason::Recent(&[SlowDisk, SlowDisks, Stall, FullDisk]),
-        "every-leader-slow" => Reason::Anywhere(&[SlowDisk, SlowDisks, Stall, FullDisk]),
+        "disk-slow" => Reason::Passing(&[SlowDisk, Stall, FullDisk]),
+        "every-leader-slow" => Reason::Anywhere(&[SlowDisk, Stall, FullDisk]),
         // Recovery truncates a batch that was being written when the power failed, or a damaged one on which
         // nobody relies.
         "log-truncated" => Reason::Earlier(&[PowerLoss, FailedWrite, Damage]),
         "nospace-alarm" => Reason::Limit(&[FullDisk]),
         "out-of-memory" => Reason::Limit(&[]),
         "prefix-full" => Reason::Quota,
-        "disk-full" => Reason::Recent(&[FullDisk]),
+        "disk-full" => Reason::Passing(&[FullDisk]),
         // Shutdown does not wait indefinitely for a blocked disk, or for several syncs that take seconds.
-        "raft-not-stopped" => Reason::Recent(&[FailedWrite, FailedSync, FullDisk, Stall, SlowDisk]),
-        "log-not-closed" => Reason::Recent(&[FullDisk, Stall]),
-        "file-not-removed" => Reason::Recent(&[FailedWrite, FailedSync]),
+        "raft-not-stopped" => {
+            Reason::Passing(&[FailedWrite, FailedSync, FullDisk, Stall, SlowDisk])
+        }
+        "log-not-closed" => Reason::Passing(&[FullDisk, Stall]),
+        "file-not-removed" => Reason::Passing(&[FailedWrite, FailedSync]),
         // The simulated members have no certificates.
         "peer-port-open" => Reason::Users,
         // A client used a wrong password, or one that was changed in the meantime.
@@ -99,12 +132,12 @@ fn warning(code: &str) -> Option<Reason> {
 
 fn error(code: &str) -> Option<Reason> {
     Some(match code {
-        "backup-failed" => Reason::Timeout(&[BackupStore, FullDisk]),
-        "out-of-space" => Reason::Recent(&[FullDisk]),
+        "backup-failed" => Reason::Storm,
+        "out-of-space" => Reason::Passing(&[FullDisk]),
         "refusal-not-recorded" | "snapshot-not-stored" => {
-            Reason::Recent(&[FailedWrite, FailedSync, FullDisk])
+            Reason::Passing(&[FailedWrite, FailedSync, FullDisk])
         }
-        "value-write-failed" | "log-close-failed" => Reason::Recent(&[FailedWrite, FailedSync]),
+        "value-write-failed" | "log-close-failed" => Reason::Passing(&[FailedWrite, FailedSync]),
         "checkpoint-damaged" | "checkpoint-unreadable" | "data-damaged" => {
             Reason::Earlier(&[Damage])
         }
@@ -118,11 +151,7 @@ fn error(code: &str) -> Option<Reason> {
     })
 }
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
-    let troubles = Troubles::of(history);
-    tally.excuse_members_time(history, |member, at_ns| {
-        Some(troubles.slowing(member, at_ns..=at_ns)?.name())
-    });
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     for (record, at_ns, member, told) in history.reports() {
         let Told::Logs {
             severity,
@@ -134,18 +163,13 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         };
         let reason = match severity {
             // After a crash at a point, its task runs until it waits next. A real process would be gone.
-            _ if text.ends_with("opened before the crash") => Some(Reason::Recent(&[PowerLoss])),
+            _ if text.ends_with("opened before the crash") => Some(Reason::Passing(&[PowerLoss])),
             Severity::Warning => warning(code),
             Severity::Error => error(code),
         };
-        let message = Message {
-            member,
-            at_ns,
-            text,
-        };
         let why = match reason {
             None => "is not in the table of expected messages",
-            Some(reason) if !message.has(reason, history, &troubles) => "no fault explains",
+            Some(reason) if !applies(reason, history, member, at_ns) => "has no reason",
             Some(_) => continue,
         };
         let text = format!(
@@ -157,70 +181,42 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
     Ok(())
 }
 
-struct Message<'a> {
-    member: u64,
-    at_ns: u64,
-    text: &'a str,
-}
-
-impl Message<'_> {
-    fn has(&self, reason: Reason, history: &History, troubles: &Troubles) -> bool {
-        let Self { member, at_ns, .. } = *self;
-        let (now, recently) = (at_ns..=at_ns, at_ns.saturating_sub(PATIENCE_NS)..=at_ns);
-        let is_own =
-            |it: &Trouble, kinds: &[Cause]| it.scope.touches(member) && kinds.contains(&it.cause);
-        let mut earlier = troubles.faults(0..=at_ns);
-        let mut told = history.reports().take_while(|it| it.1 <= at_ns);
-        let is_abandoned = history.abandoned_ns().is_some_and(|it| it <= at_ns);
-        match reason {
-            Reason::Trouble | Reason::Timeout(_) | Reason::Peer | Reason::AnyTrouble
-                if is_abandoned =>
-            {
-                true
-            }
-            Reason::Trouble => troubles.slowing(member, now).is_some(),
-            Reason::Timeout(kinds) => {
-                troubles.slowing(member, recently).is_some()
-                    || troubles.faults(now).any(|it| is_own(it, kinds))
-            }
-            Reason::Peer if self.text.contains(NOT_RESOLVED) => true,
-            Reason::Peer => {
-                let peer = self.peer();
-                troubles.faults(now).any(|it| {
-                    it.cause.can_slow() && peer.is_none_or(|peer| it.scope.separates(member, peer))
-                })
-            }
-            Reason::AnyTrouble => troubles.faults(now).any(|it| it.cause.can_slow()),
-            Reason::Recent(kinds) => troubles.faults(recently).any(|it| is_own(it, kinds)),
-            Reason::Earlier(kinds) => earlier.any(|it| is_own(it, kinds)),
-            Reason::Anywhere(kinds) => earlier.any(|it| kinds.contains(&it.cause)),
-            Reason::Limit(kinds) => {
-                earlier.any(|it| is_own(it, kinds))
-                    || told.any(|it| matches!(it.3, Told::Occupies { .. }))
-            }
-            Reason::Quota => told.any(|it| matches!(it.3, Told::Quotas(_))),
-            Reason::Lineages => has_other_lineages(history),
-            Reason::MisledBackups => {
-                let is_cause = |it: &Incident| {
-                    matches!(it, Incident::BackupsMisled | Incident::ClockSkips { .. })
-                };
-                has_other_lineages(history) || history.incidents().any(|it| is_cause(it.1))
-            }
-            Reason::Users => auth::is_ever_enabled(history),
-            Reason::Login => history.operations().iter().any(|it| {
-                let is_open = it.is_unknown() || it.end.is_some_and(|(end_ns, ..)| at_ns <= end_ns);
-                matches!(it.request, Request::Login { .. })
-                    && it.member == member
-                    && it.invoke_ns <= at_ns
-                    && is_open
-            }),
+fn applies(reason: Reason, history: &History, member: u64, at_ns: u64) -> bool {
+    let periods = history.periods(Duty::Healthy);
+    let healthy = periods.iter().find(|it| it.covers(member, at_ns, at_ns));
+    let earlier = history.incidents().take_while(|it| it.0 <= at_ns);
+    let is_throttled = history.pace().is_some_and(|it| it.has_cpu_limit);
+    let harms = earlier.filter_map(|(_, incident)| harm(incident));
+    let mut harms = harms.chain(is_throttled.then_some((SlowDisk, None)));
+    let is_own = |(harm, whose): (Harm, Option<u64>), kinds: &[Harm]| {
+        kinds.contains(&harm) && whose.is_none_or(|it| it == member)
+    };
+    let mut told = history.reports().take_while(|it| it.1 <= at_ns);
+    match reason {
+        Reason::Storm => healthy.is_none(),
+        Reason::Outsider => healthy.is_none_or(|it| it.has_outsiders),
+        Reason::Passing(kinds) => healthy.is_none() && harms.any(|it| is_own(it, kinds)),
+        Reason::Earlier(kinds) => harms.any(|it| is_own(it, kinds)),
+        Reason::Anywhere(kinds) => harms.any(|it| kinds.contains(&it.0)),
+        Reason::Limit(kinds) => {
+            harms.any(|it| is_own(it, kinds))
+                || told.any(|it| matches!(it.3, Told::Occupies { .. }))
         }
-    }
-
-    /// The simulated member whose peer port the message names.
-    fn peer(&self) -> Option<u64> {
-        let (_, rest) = self.text.split_once("10.0.0.")?;
-        rest.split_once(':')?.0.parse().ok()
+        Reason::Quota => told.any(|it| matches!(it.3, Told::Quotas(_))),
+        Reason::Lineages => has_other_lineages(history),
+        Reason::MisledBackups => {
+            let is_cause =
+                |it: &Incident| matches!(it, Incident::BackupsMisled | Incident::ClockSkips { .. });
+            has_other_lineages(history) || history.incidents().any(|it| is_cause(it.1))
+        }
+        Reason::Users => auth::is_ever_enabled(history),
+        Reason::Login => history.operations().iter().any(|it| {
+            let is_open = it.is_unknown() || it.end.is_some_and(|(end_ns, ..)| at_ns <= end_ns);
+            matches!(it.request, Request::Login { .. })
+                && it.member == member
+                && it.invoke_ns <= at_ns
+                && is_open
+        }),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Tally, seconds};
+use super::{Finding, seconds};
 use crate::history::{History, Told, What};
 
 /// A member that got its vote later than this before the end of the run may still be in its probation.
@@ -22,7 +22,7 @@ pub(super) fn of(history: &History) -> BTreeMap<u64, u64> {
     told.collect()
 }
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let (priorities, mut core) = (of(history), history.core());
     let until_ns = history.end_ns().saturating_sub(NEW_VOTER_NS);
     let voters = history
@@ -45,7 +45,6 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
     let (Some(quiet), Some((highest, preferred)), Some((_, leader, since_ns, record))) =
         (history.quiet(), ranked.max(), leaders.max())
     else {
-        tally.excuse("abandoned", u64::from(!priorities.is_empty()));
         return Ok(());
     };
     let due_ns = quiet.since_ns + quiet.bound_ns;

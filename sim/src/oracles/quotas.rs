@@ -4,22 +4,20 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Tally, seconds, tally, troubles::Troubles};
-use crate::history::{History, Told};
+use super::{Finding, seconds};
+use crate::{
+    history::{History, Told},
+    plan::Duty,
+};
 
-/// How long a mark may be wrong without a fault.
+/// How long a mark may be wrong while the leader owes service.
 const WRONG_NS_MAX: u64 = 2_000_000_000;
 
 /// Reports with a longer gap are about different times at which it was wrong.
 const GAP_NS_MAX: u64 = 150_000_000;
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
-    let troubles = Troubles::of(history);
-    if time(history) > 0 {
-        tally.excuse_members_time(history, |member, at_ns| {
-            Some(troubles.slowing(member, at_ns..=at_ns)?.name())
-        });
-    }
+pub(super) fn check(history: &History) -> Result<(), Finding> {
+    let periods = history.periods(Duty::Service);
     // For each wrong mark, its first record and the times of the first and the last report.
     let mut wrong = BTreeMap::new();
     for (record, at_ns, member, told) in history.reports() {
@@ -28,7 +26,9 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         };
         let begun = (record, at_ns, at_ns);
         let known = wrong.entry((member, prefix, is_full)).or_insert(begun);
-        if at_ns - known.2 > GAP_NS_MAX || troubles.slowing(member, at_ns..=at_ns).is_some() {
+        if at_ns - known.2 > GAP_NS_MAX
+            || !periods.iter().any(|it| it.covers(member, known.1, at_ns))
+        {
             *known = begun;
         }
         let (first, since_ns, last_ns) = known;
@@ -43,12 +43,4 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         }
     }
     Ok(())
-}
-
-/// The members' time in a lineage with quotas, in milliseconds.
-pub(super) fn time(history: &History) -> u64 {
-    match tally::reports(history, |it| matches!(it, Told::Quotas(_))) {
-        0 => 0,
-        _ => tally::members_time(history),
-    }
 }

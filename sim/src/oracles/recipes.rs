@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_core::kv::KeyValue;
 
-use super::{Finding, ledger::Ledger, tally};
+use super::{Finding, ledger::Ledger};
 use crate::history::{History, NodeEvent, Text as _, below};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
@@ -106,13 +106,4 @@ fn check_caches(history: &History, ledger: &Ledger<'_>) -> Result<(), Finding> {
         }
     }
     Ok(())
-}
-
-pub(super) fn events(history: &History) -> u64 {
-    tally::node_events(history, |it| {
-        matches!(
-            it,
-            NodeEvent::Acquires { .. } | NodeEvent::Observes { .. } | NodeEvent::Caches { .. }
-        )
-    })
 }

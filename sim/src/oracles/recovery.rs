@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_core::{kv::KeyValue, request::Op, response::OpResponse, values::Pairs};
 
-use super::{Finding, service, set_back, tally};
+use super::{Finding, service, set_back};
 use crate::history::{
     Body, History, Incident, Observation, Outcome, QueueAnswer, Record, Text as _, Told, What,
 };
@@ -34,14 +34,6 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
 
 fn applies(history: &History) -> bool {
     history.beginning().is_none() && set_back::first_loss(history).is_some()
-}
-
-/// The number of answers in a lineage that may have lost writes.
-pub(super) fn answers(history: &History) -> u64 {
-    match applies(history) {
-        true => tally::answers(history),
-        false => 0,
-    }
 }
 
 fn check_values(history: &History) -> Result<(), Finding> {

@@ -5,20 +5,19 @@
 use std::{collections::BTreeMap, iter};
 
 use super::{
-    Finding, Tally,
+    Finding,
     ledger::{Ledger, Revision},
     set_back,
 };
 use crate::history::{Beginning, History, Incident, Lineage, Procedure};
 
-pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
     // Other oracles report a lineage whose revisions contradict each other.
     let ledgers = (lineages.iter()).filter_map(|it| Some((it, Ledger::of(&it.history).ok()?)));
     let ledgers: Vec<_> = ledgers.collect();
     let mut handed_out: BTreeMap<(u64, i64), (&Lineage<'_>, &Revision)> = BTreeMap::new();
     for (lineage, ledger) in &ledgers {
-        if let Some(excuse) = excuse(&lineage.history) {
-            tally.excuse(excuse, 1);
+        if may_repeat(&lineage.history) {
             continue;
         }
         let root = root(lineage, lineages);
@@ -40,7 +39,7 @@ pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), F
 }
 
 /// Returns the beginning of a lineage that must not use a revision of its relatives again.
-pub(super) fn default_beginning(history: &History) -> Option<&Beginning> {
+fn default_beginning(history: &History) -> Option<&Beginning> {
     let (beginning, _) = history.beginning()?;
     matches!(
         beginning.how,
@@ -58,16 +57,11 @@ fn root(lineage: &Lineage<'_>, lineages: &[Lineage<'_>]) -> u64 {
     ancestors.last().map_or(lineage.number, |it| it.number)
 }
 
-fn excuse(history: &History) -> Option<&'static str> {
-    default_beginning(history)?;
-    if history.incidents().any(|(_, it)| sets_clock_back(it)) {
-        Some("clock-set-back")
-    } else if history.raised_revision().is_none() && set_back::has_doubt(history) {
-        // An only voter cannot know that its directory is an older copy.
-        Some("set-back")
-    } else {
-        None
-    }
+/// A clock that was set back yields a revision again, and an only voter cannot know that its directory is an older copy.
+fn may_repeat(history: &History) -> bool {
+    default_beginning(history).is_some()
+        && (history.incidents().any(|(_, it)| sets_clock_back(it))
+            || history.raised_revision().is_none() && set_back::has_doubt(history))
 }
 
 fn sets_clock_back(incident: &Incident) -> bool {

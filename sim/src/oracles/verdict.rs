@@ -1,8 +1,8 @@
 //! Applies the oracles to the lineages of a history, and describes what they find.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
-use super::{Check, ORACLES, Oracle, Tally, set_back};
+use super::{Check, ORACLES, Oracle, set_back};
 use crate::history::{FIRST_LINEAGE, History, Lineage};
 
 /// A history, divided for the oracles.
@@ -24,36 +24,23 @@ impl<'a> Lineages<'a> {
 
 impl Oracle {
     /// Checks `history`.
-    pub fn judge(&self, history: &History) -> Result<Tally, Violation> {
+    pub fn judge(&self, history: &History) -> Result<(), Violation> {
         self.judge_lineages(&Lineages::of(history))
     }
 
-    fn judge_lineages(&self, lineages: &Lineages<'_>) -> Result<Tally, Violation> {
-        let mut tally = Tally {
-            all: lineages
-                .all
-                .iter()
-                .map(|it| (self.count)(&it.history))
-                .sum(),
-            ..Tally::default()
-        };
+    fn judge_lineages(&self, lineages: &Lineages<'_>) -> Result<(), Violation> {
         let verdict = match self.check {
-            Check::All(check) => check(&lineages.all, &mut tally),
+            Check::All(check) => check(&lineages.all),
             Check::Each(check) => lineages.all.iter().try_for_each(|lineage| {
-                let mut history = &*lineage.history;
-                if let (Some(before), FIRST_LINEAGE) = (&lineages.first_before_loss, lineage.number)
-                {
-                    let later = (self.count)(history).saturating_sub((self.count)(before));
-                    tally.excuse("set-back", later);
-                    history = before;
-                }
-                check(history, &mut tally).map_err(|finding| finding.within(lineage))
+                let before_loss = lineages.first_before_loss.as_ref();
+                let before_loss = before_loss.filter(|_| lineage.number == FIRST_LINEAGE);
+                check(before_loss.unwrap_or(&lineage.history)).map_err(|it| it.within(lineage))
             }),
             Check::Whole(check) => lineages.all.iter().try_for_each(|lineage| {
-                check(&lineage.history, &mut tally).map_err(|finding| finding.within(lineage))
+                check(&lineage.history).map_err(|finding| finding.within(lineage))
             }),
         };
-        verdict.map(|()| tally).map_err(|finding| Violation {
+        verdict.map_err(|finding| Violation {
             oracle: self.name,
             promise: self.promise,
             explanation: finding.explanation,
@@ -62,32 +49,15 @@ impl Oracle {
     }
 }
 
-/// What all oracles say about a history.
-#[derive(Debug, Default)]
-pub struct Verdict {
-    /// Those that reject it.
-    pub violations: Vec<Violation>,
-    /// Those that accept it, by name.
-    pub tallies: Vec<(&'static str, Tally)>,
-}
-
-impl Verdict {
-    /// Checks `history`.
-    pub fn of(history: &History) -> Self {
-        let (lineages, mut verdict) = (Lineages::of(history), Self::default());
-        for oracle in &ORACLES {
-            match oracle.judge_lineages(&lineages) {
-                Ok(tally) => verdict.tallies.push((oracle.name, tally)),
-                Err(violation) => verdict.violations.push(violation),
-            }
-        }
-        verdict
-    }
-}
-
 /// Returns the violations that all oracles find in `history`.
 pub fn judge(history: &History) -> Vec<Violation> {
-    Verdict::of(history).violations
+    let lineages = Lineages::of(history);
+    let verdicts = ORACLES.iter().map(|it| it.judge_lineages(&lineages));
+    let mut violations: Vec<Violation> = verdicts.filter_map(Result::err).collect();
+    // Several oracles need the same list of revisions, and all of them would report a contradiction in it.
+    let mut explained = BTreeSet::new();
+    violations.retain(|it| explained.insert(it.explanation.clone()));
+    violations
 }
 
 /// A violation of an oracle's property.

@@ -4,9 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cluster, Fault, Focus, Founder, Limits, Plan, Span, Step, Stream, Target, TimedFault,
-    check::minority, fault::last_over_ms, generate::WARM_UP_MS, lifecycle::STABLE_MS, mix,
-    values::bad_reads,
+    Cluster, Fault, Founder, Limits, Plan, Span, Step, Stream, Target, TimedFault, check::minority,
+    fault::last_over_ms, generate::WARM_UP_MS, lifecycle::STABLE_MS, mix, values::bad_reads,
 };
 
 /// The part of a data directory that is damaged.
@@ -88,7 +87,7 @@ impl Plan {
             return self.add_small_disk(small);
         }
         if stream.chance(MIX_PERCENT) {
-            self.add_mix(Focus::Anything);
+            self.add_mix();
             let faults = &mut self.schedule.faults;
             faults.retain(|timed| timed.fault.suits_procedures());
         }
@@ -123,7 +122,6 @@ impl Plan {
         if operates {
             self.add_step(stream, Span(first_ms - election_ms, at_ms));
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
         if self.needs_remedies() || operates {
             // The machines with which the operator adds and replaces members.
             self.cluster.spares = (minority(members) + u64::from(operates)).min(2);

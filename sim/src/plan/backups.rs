@@ -82,7 +82,6 @@ impl Plan {
             _ => return,
         };
         self.schedule.faults.push(fault.at(at_ms));
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Adds backups. Returns the stream from which their settings were drawn.
@@ -115,6 +114,5 @@ impl Plan {
                 .faults
                 .push(Fault::ForeignBackups { series }.at(at_ms));
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Span, Stream, TimedFault, last_over_ms};
+use super::{Fault, Focus, Plan, Stream, TimedFault};
 
 /// Share of the generated plans whose clients never rest, in percent.
 const HEAVY_PERCENT: u64 = 10;
@@ -19,9 +19,6 @@ const FEWER_ENTRIES: u64 = 3;
 
 /// Maximum number of heartbeats in an election timeout, as with the default flags.
 const HEARTBEATS_MAX: u64 = 10;
-
-/// A time without faults, in which the oracles excuse nothing, in milliseconds.
-const CALM_MS: Span = Span(7_000, 15_000);
 
 /// When the clients work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,20 +56,16 @@ impl Plan {
         self.moments_ms().into_iter().filter_map(burst).collect()
     }
 
-    /// When faults begin or end. Members are lost when the clients stop.
+    /// When faults begin or end. Members are lost after the other faults.
     fn moments_ms(&self) -> BTreeSet<u64> {
         let faults = self.schedule.faults.iter();
         let moments = faults.flat_map(|timed| [timed.at_ms, timed.over_ms()]);
         moments.chain([self.schedule.run_ms]).collect()
     }
 
-    /// Whether the plan of this seed is light. Limits of the space are reached only under a steady load,
-    /// and plans with lasting faults or generations set their own pace.
-    pub(super) fn is_light(&self, focus: Focus) -> bool {
-        !matches!(
-            focus,
-            Focus::Production | Focus::Lasting | Focus::Generations | Focus::Surroundings
-        ) && !self.stream("heavy").chance(HEAVY_PERCENT)
+    /// Whether the plan of this seed is light, unless its focus is a steady one.
+    pub(super) fn is_light(&self) -> bool {
+        !self.stream("heavy").chance(HEAVY_PERCENT)
     }
 
     /// Spreads the budget over the faults, all of which the plan must have by now.
@@ -85,9 +78,6 @@ impl Plan {
             return;
         }
         let stream = &mut self.stream("bursts");
-        if focus == Focus::Everything {
-            self.add_calm(stream);
-        }
         self.lower_limits();
         let cluster = &mut self.cluster;
         // Some plans test heartbeats that are more frequent than their answers.
@@ -103,24 +93,9 @@ impl Plan {
         self.workload.bursts = Some(Bursts {
             fault_percent: (100 * BURST_OPERATIONS).div_ceil(turns * mean).min(100),
             operations: 2 * mean - 1,
-            rest_ms: 2 * clients * self.schedule.run_ms / OTHER_OPERATIONS,
+            rest_ms: 2 * clients * (self.schedule.run_ms + self.schedule.calm_ms)
+                / OTHER_OPERATIONS,
         });
-    }
-
-    /// Postpones the rest of the run at some time of its second half at which no fault is active.
-    fn add_calm(&mut self, stream: &mut Stream) {
-        let (faults, calm_ms) = (&mut self.schedule.faults, stream.within(CALM_MS));
-        let is_gap = |at: &usize| {
-            let over_ms = last_over_ms(&faults[..*at]).max(self.schedule.run_ms / 2);
-            faults
-                .get(*at)
-                .is_none_or(|next| next.at_ms > over_ms + self.cluster.election_ms)
-        };
-        let gaps: Vec<usize> = (0..=faults.len()).filter(is_gap).collect();
-        for timed in &mut faults[stream.pick(&gaps)..] {
-            timed.at_ms += calm_ms;
-        }
-        self.schedule.run_ms += calm_ms;
     }
 
     /// Lowers what counts entries, so that a run with fewer of them still reaches it.

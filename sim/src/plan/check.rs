@@ -14,6 +14,7 @@ impl Plan {
     /// Checks that the values are consistent, and that all faults are over when the clients stop.
     pub fn check(&self) -> Result<(), Invalid> {
         let wrong = self.wrong_number().or_else(|| self.wrong_members());
+        let wrong = wrong.or_else(|| self.wrong_expectations());
         if let Some(reason) = wrong.or_else(|| self.wrong_programs().or(self.wrong_generations())) {
             return Err(Invalid(reason.into()));
         }

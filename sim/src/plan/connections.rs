@@ -61,7 +61,6 @@ impl Plan {
         self.repeat(stream, first_ms, Span(200, 800), |stream, at_ms| {
             desertion(stream, members, election_ms, at_ms)
         });
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }
 

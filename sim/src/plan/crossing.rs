@@ -1,33 +1,8 @@
 //! Plans of one focus with faults of others, so that kinds of faults meet which no focus has together.
 
+use clap::ValueEnum as _;
+
 use super::{BackupMistake, Fault, Focus, Plan, Stream, TimedFault, generate::WARM_UP_MS};
-
-/// The focuses whose plans can take further faults. The others time their faults so that none excuses another.
-const HOSTS: [Focus; 12] = [
-    Focus::Everything,
-    Focus::Everything,
-    Focus::Members,
-    Focus::Backups,
-    Focus::Lifecycle,
-    Focus::Values,
-    Focus::Repair,
-    Focus::Discovery,
-    Focus::Recipes,
-    Focus::Upgrades,
-    Focus::Production,
-    Focus::Anything,
-];
-
-/// The focuses that lend their faults. Each has kinds that the usual mix lacks.
-const LENDERS: [Focus; 7] = [
-    Focus::Everything,
-    Focus::Values,
-    Focus::Failover,
-    Focus::Repair,
-    Focus::Sharing,
-    Focus::Lasting,
-    Focus::Surroundings,
-];
 
 /// Share of the lenders from which a plan borrows, in percent.
 const LENDER_PERCENT: u64 = 50;
@@ -41,20 +16,17 @@ const SAME_KIND_MAX: usize = 2;
 /// A borrowed fault that would last as long as its clients work lasts at most this long, in milliseconds.
 const LASTING_MS_MAX: u64 = 6_000;
 
-/// Selects the focus of a crossed plan.
-pub(super) fn host(stream: &mut Stream) -> Focus {
-    stream.pick(&HOSTS)
-}
-
 impl Plan {
     /// Adds faults from the plans that other focuses have for this seed, as far as this plan stays valid.
     pub(super) fn borrow_faults(&mut self) {
         let stream = &mut self.stream("borrowed");
+        self.schedule.expect.clear();
         if self.backups.is_none() && !self.has_procedures() && stream.chance(BACKUPS_PERCENT) {
             self.add_backups();
+            self.schedule.faults.sort_by_key(|timed| timed.at_ms);
         }
-        for focus in LENDERS {
-            if !stream.chance(LENDER_PERCENT) {
+        for &focus in Focus::value_variants() {
+            if !focus.row().lends || !stream.chance(LENDER_PERCENT) {
                 continue;
             }
             for timed in Self::of_focus(self.seed, focus).schedule.faults {

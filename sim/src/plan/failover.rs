@@ -1,14 +1,14 @@
-//! Plans that show when a leader is replaced, and when it is not. Their faults come one after the other,
-//! so that none excuses another. The other half of the focus is in [`connections`](super::connections).
+//! Scenarios that show when a leader is replaced, and when it is not. Their faults come one after the other. The other half
+//! of the focus is in [`connections`](super::connections).
 
-use super::{Fault, Plan, Span, Stream, Target};
-
-/// Time of the first fault, in milliseconds. Until then, the `elections` oracle accepts any election.
-const SETTLED_MS: u64 = 15_500;
+use super::{Duty, Fault, Plan, Span, Stream, Target};
 
 /// Time in which a leader connects again after it was refused, and in which a restarted member catches
 /// up, in milliseconds.
-const RECOVERY_MS: u64 = 3_500;
+const REJOIN_MS: u64 = 4_000;
+
+/// How long a fault lasts after the others must have got over it, in milliseconds.
+const JUDGED_MS: u64 = 5_000;
 
 impl Plan {
     pub(super) fn add_failovers(&mut self) {
@@ -25,52 +25,116 @@ impl Plan {
         (workload.clients, workload.think_us) = (3, Span(50_000, 150_000));
         workload.weights.put = workload.weights.as_array().iter().sum::<u64>().max(1);
         (workload.large, workload.greedy_gap_ms) = (None, None);
-        let members = self.cluster.members;
-        let mut faults = Vec::new();
-        for _ in 0..stream.between(1, 3) {
-            faults.extend(harmless(stream, members));
-        }
+        // Even after a split vote, the first leader serves by then.
+        self.schedule.run_ms = self.recovery_ms();
         for _ in 0..stream.between(1, 2) {
-            faults.push((fatal(stream), RECOVERY_MS));
+            self.add_harmless(stream);
         }
-        let mut at_ms = SETTLED_MS;
-        for (fault, pause_ms) in faults {
-            let next_ms = at_ms + fault.lasts_ms() + pause_ms;
-            self.schedule.faults.push(fault.at(at_ms));
-            at_ms = next_ms;
+        match stream.weighted(&[3, 1, 1]) {
+            0 => self.add_fatal(stream),
+            1 => self.add_slow_leader(stream),
+            _ => self.add_hand_overs(stream),
         }
-        self.schedule.run_ms = at_ms;
     }
-}
 
-/// Returns faults that a leader must survive, each with the pause after it.
-fn harmless(stream: &mut Stream, members: u64) -> Vec<(Fault, u64)> {
-    let reset = |target, refused_ms| Fault::ForgeReset { target, refused_ms };
-    let fault = match stream.weighted(&[2, 2, 1]) {
-        0 => return vec![(reset(Target::Leader, 0), 700); 2],
-        // If this member leads, it is refused by all, and that explains an election.
-        1 if stream.chance(30) => reset(Target::Member(stream.between(1, members)), 500),
-        1 => reset(Target::Follower, stream.magnitude(50, 4_000)),
-        _ => Fault::SlowDisks {
-            fsync_us: Span(60_000, stream.between(60_000, 120_000)),
-            for_ms: 5_000,
-        },
-    };
-    vec![(fault, RECOVERY_MS)]
-}
+    /// Adds faults that the leader must survive. Most of them must not delay the other members either.
+    fn add_harmless(&mut self, stream: &mut Stream) {
+        let (at_ms, target) = (self.schedule.run_ms, Target::Follower);
+        let for_ms = stream.between(1_000, 8_000);
+        let reset = |target, refused_ms| Fault::ForgeReset { target, refused_ms };
+        let one_way = |from, to| Fault::OneWay { from, to, for_ms };
+        let (faults, is_unnoticed) = match stream.weighted(&[1, 2, 2, 1, 1, 2]) {
+            0 => (vec![reset(Target::Leader, 0)], false),
+            1 => {
+                let fsync_us = Span(60_000, stream.between(60_000, 120_000));
+                (vec![Fault::SlowDisks { fsync_us, for_ms }], false)
+            }
+            2 => (vec![reset(target, for_ms / 2)], true),
+            // A partial partition, in which the other members reach both ends.
+            3 => (
+                vec![
+                    one_way(Target::Leader, target),
+                    one_way(target, Target::Leader),
+                ],
+                true,
+            ),
+            4 => (vec![Fault::StallFsync { target, for_ms }], true),
+            _ => (vec![outage(stream, target, for_ms)], true),
+        };
+        // The follower may first have to give up a connection that hangs.
+        self.schedule.run_ms += for_ms + 2 * REJOIN_MS;
+        let during = Span(at_ms, self.schedule.run_ms);
+        self.expect(Duty::NoElection.during(during));
+        if is_unnoticed {
+            self.expect(Duty::Service.during(during).except([target]));
+        }
+        (self.schedule.faults).extend(faults.into_iter().map(|it| it.at(at_ms)));
+    }
 
-/// Returns a fault after which another member must lead.
-fn fatal(stream: &mut Stream) -> Fault {
-    match stream.chance(60) {
-        true => Fault::Kill {
-            target: Target::Leader,
-            down_ms: stream.between(300, 2_000),
-            checked: true,
-        },
-        false => Fault::SlowLeader {
+    /// Adds a fault after which another member must lead.
+    fn add_fatal(&mut self, stream: &mut Stream) {
+        let (at_ms, target) = (self.schedule.run_ms, Target::Leader);
+        let for_ms = self.pace().return_ms + JUDGED_MS;
+        self.schedule.run_ms += for_ms;
+        let fault = match stream.weighted(&[2, 1, 3]) {
+            0 => Fault::Kill {
+                target,
+                down_ms: for_ms,
+                checked: true,
+            },
+            1 => {
+                let others = Duty::Service.during(Span(at_ms, at_ms + for_ms));
+                self.expect(others.except([target]));
+                Fault::Restart {
+                    target,
+                    down_ms: for_ms,
+                }
+            }
+            _ => outage(stream, target, for_ms),
+        };
+        self.lose_leader(Duty::Service, fault, at_ms);
+    }
+
+    fn add_slow_leader(&mut self, stream: &mut Stream) {
+        let fault = Fault::SlowLeader {
             fsync_us: Span(200_000, stream.pick(&[200_000, 400_000, 3_000_000])),
             for_ms: 10_000,
             checked: true,
+        };
+        let at_ms = self.schedule.run_ms;
+        self.schedule.run_ms += fault.lasts_ms();
+        self.schedule.faults.push(fault.at(at_ms));
+    }
+
+    /// The leader changes again and again, more often than leases last. They must still end.
+    fn add_hand_overs(&mut self, stream: &mut Stream) {
+        let workload = &mut self.workload;
+        (workload.lease_holders, workload.lease_abandon_percent) = (3, 50);
+        (workload.lease_ttl_s, workload.lease_revoke_percent) = (Span(5, 6), 0);
+        let at_ms = self.schedule.run_ms;
+        self.schedule.run_ms += 20_000;
+        self.expect(Duty::Expiry.during(Span(at_ms, self.schedule.run_ms)));
+        self.repeat(stream, at_ms, Span(1_500, 4_000), |_, at_ms| {
+            let to = Target::Follower;
+            vec![Fault::TransferLeader { to }.at(at_ms)]
+        });
+    }
+}
+
+/// Returns a fault during which the other members hear nothing from this one.
+fn outage(stream: &mut Stream, target: Target, for_ms: u64) -> Fault {
+    match stream.between(0, 3) {
+        0 => Fault::Crash {
+            target,
+            down_ms: for_ms,
+        },
+        1 => Fault::Pause { target, for_ms },
+        2 => Fault::Suspend { target, for_ms },
+        _ => Fault::Isolate {
+            target,
+            clients: stream.chance(30),
+            until_behind: false,
+            for_ms,
         },
     }
 }

@@ -584,4 +584,11 @@ pub enum Fault {
         /// Duration, in milliseconds.
         for_ms: u64,
     },
+    /// All disks only pretend to sync, and then the power fails. No cluster survives this, so no seed draws it.
+    LyingDisks {
+        /// How long they pretend, in milliseconds.
+        for_ms: u64,
+        /// How long the members stay down, in milliseconds.
+        down_ms: u64,
+    },
 }

@@ -1,11 +1,9 @@
 //! Generates plans from seeds. Each part of a plan has its own random stream, so that a change of
 //! one part does not affect the others.
 
-use clap::ValueEnum;
-
 use super::{
-    Cluster, Fault, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Surroundings,
-    Target, Workload, crossing,
+    Cluster, Fault, Focus, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Surroundings,
+    Target, Workload,
     lifecycle::MACHINES,
     mix::{self, ppm},
     series::{Outages, Restarts},
@@ -26,98 +24,26 @@ const QUIET_ELECTIONS: u64 = 12;
 const ELECTION_MS_MAX: u64 = 3_000;
 const ELECTION_STEPS: u64 = 10;
 
-/// Share of the default plans that are those of [`Focus::Lifecycle`], in percent.
-const LIFECYCLE_PERCENT: u64 = 10;
-
-/// Share of the others that are those of [`Focus::Anything`], in percent.
-const ANYTHING_PERCENT: u64 = 5;
-
-/// Share of those that have priorities and quotas, in percent.
-const SHARING_PERCENT: u64 = 25;
-
-/// Share of the remaining default plans that are those of [`Focus::Lasting`], in percent.
-const LASTING_PERCENT: u64 = 4;
-
-/// Share of the rest that are those of [`Focus::Surroundings`], in percent.
-const SURROUNDINGS_PERCENT: u64 = 6;
-
-/// Share of the rest that [cross several focuses](crossing), in percent.
-const CROSSED_PERCENT: u64 = 25;
-
-/// The faults to generate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Focus {
-    /// A random subset of all faults.
-    #[default]
-    Everything,
-    /// Slow disks and short crashes, so that unsynced data is lost often.
-    Crashes,
-    /// Members that join their cluster late or without their directory, also with `--auto-join`.
-    Founding,
-    /// Members that are added, promoted, replaced and removed during other faults.
-    Members,
-    /// Backups to an unreliable store, and restores of them, during other faults.
-    Backups,
-    /// An operator who grows, restores and repairs a cluster, and makes mistakes, during other faults.
-    Lifecycle,
-    /// Value files that are damaged, lost, slow and cleaned, during other faults.
-    Values,
-    /// Faults that must not cause an election, leaders that must be replaced quickly, and leaders that
-    /// are replaced without noticing it.
-    Failover,
-    /// Logs and checkpoints that are damaged on several members, during other faults.
-    Repair,
-    /// Instances that register themselves, and DNS queries for them, during other faults.
-    Discovery,
-    /// The sessions, locks, elections and caches of the client library, during other faults.
-    Recipes,
-    /// Members of an older release that are upgraded and rolled back, during other faults.
-    Upgrades,
-    /// Checkpoints by the size of the log, automatic compaction, quotas and limits of the memory, during
-    /// other faults.
-    Production,
-    /// More than a cluster must survive: damage and old copies on any number of members, and very slow
-    /// disks. An operator then follows the errors.
-    Anything,
-    /// Floods of writes, quotas of prefixes, priorities of leaders and serving learners, during and after
-    /// other faults.
-    Sharing,
-    /// Slow links, hanging and full disks, dead members and partial partitions that stay while clients require a
-    /// leader, and poll the health pages.
-    Lasting,
-    /// An operator who raises `--generation` and rolls it back, while members crash between the steps of the restore.
-    Generations,
-    /// Members that are far apart, short of CPU, on small disks or behind crowded links, with few faults.
-    Surroundings,
-    /// The plan of one focus, with faults of others.
-    Crossed,
-}
-
 impl Plan {
     /// Generates the plan of a seed (at most [`super::SEED_MAX`]).
     pub fn generate(seed: u64, focus: Focus) -> Self {
-        let is_drawn = stream(seed, "focus").chance(LIFECYCLE_PERCENT);
         let focus = match focus {
-            Focus::Everything if is_drawn => Focus::Lifecycle,
-            Focus::Everything if stream(seed, "unlimited").chance(ANYTHING_PERCENT) => {
-                Focus::Anything
-            }
-            Focus::Everything if stream(seed, "stays").chance(LASTING_PERCENT) => Focus::Lasting,
-            Focus::Everything if stream(seed, "around").chance(SURROUNDINGS_PERCENT) => {
-                Focus::Surroundings
-            }
-            Focus::Everything if stream(seed, "crossed").chance(CROSSED_PERCENT) => Focus::Crossed,
+            Focus::Everything => Focus::of_default(&mut stream(seed, "focus")),
             focus => focus,
         };
         let host = match focus {
-            Focus::Crossed => crossing::host(&mut stream(seed, "host")),
+            Focus::Crossed => Focus::of_host(&mut stream(seed, "host")),
             _ => focus,
         };
         let mut plan = Self::of_focus(seed, host);
         if focus == Focus::Crossed {
             plan.borrow_faults();
         }
-        if plan.is_light(host) {
+        // Generations have a workload of their own, and faults that last are judged while they do.
+        if !plan.has_generations() && plan.lasting.is_none() {
+            plan.add_calm();
+        }
+        if !host.row().is_steady && plan.is_light() {
             plan.lighten(host);
         }
         plan
@@ -129,6 +55,7 @@ impl Plan {
             seed,
             reaches: None,
             finds: None,
+            by: None,
             cluster: cluster(&mut stream(seed, "cluster"), focus, has_volumes(seed)),
             surroundings: Surroundings::generate(&mut stream(seed, "surroundings")),
             knobs: Limits::generate(&mut stream(seed, "knobs")),
@@ -140,36 +67,10 @@ impl Plan {
             lasting: None,
             schedule: Schedule::default(),
         };
-        match focus {
-            Focus::Everything | Focus::Crossed => plan.add_everything(),
-            Focus::Crashes => plan.add_mix(focus),
-            Focus::Founding if has_volumes(seed) => plan.add_lost_volumes(),
-            Focus::Founding => plan.add_founding(),
-            Focus::Members => plan.add_member_changes(),
-            Focus::Backups => {
-                plan.add_mix(focus);
-                plan.add_backups();
-                plan.add_backup_mistake();
-            }
-            Focus::Lifecycle => plan.add_lifecycle(),
-            Focus::Values => plan.add_value_faults(),
-            Focus::Failover => plan.add_failovers(),
-            Focus::Repair => plan.add_log_damage(),
-            Focus::Discovery => plan.add_discovery(),
-            Focus::Recipes => plan.add_recipes(),
-            Focus::Upgrades => plan.add_upgrades(),
-            Focus::Production => plan.add_production(),
-            Focus::Anything => plan.add_anything(),
-            Focus::Sharing => plan.add_sharing(),
-            Focus::Lasting => plan.add_lasting(),
-            Focus::Generations => plan.add_generations(),
-            Focus::Surroundings => plan.add_surroundings(),
+        for episode in focus.row().episodes {
+            episode(&mut plan);
         }
-        let sharing = &mut plan.stream("sharing");
-        if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
-            plan.add_priorities_and_quotas(sharing);
-            plan.schedule.faults.sort_by_key(|timed| timed.at_ms);
-        }
+        plan.schedule.faults.sort_by_key(|timed| timed.at_ms);
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
     }
@@ -181,13 +82,13 @@ impl Plan {
 
     /// Some plans have only restarts, or only outages of the leader. These situations would hardly
     /// occur among other faults.
-    fn add_everything(&mut self) {
+    pub(super) fn add_everything(&mut self) {
         let restarts = Restarts::draw(self);
         let are_alone = restarts.are_alone;
         let outages = if are_alone { None } else { Outages::draw(self) };
         let is_deposed = outages.as_ref().is_some_and(|outages| outages.is_deposed);
         let lags = outages.is_some() && !is_deposed;
-        self.add_mix(Focus::Everything);
+        self.add_mix();
         if are_alone || is_deposed {
             self.schedule.faults.clear();
         } else {
@@ -210,13 +111,14 @@ impl Plan {
         if !are_alone && !is_deposed {
             self.add_old_copy();
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
-        self.add_losses();
+        // A lost member would break off the requests that it must answer.
+        if !are_alone {
+            self.add_losses();
+        }
     }
 
     /// The operator changes the members, while there are other faults.
-    fn add_member_changes(&mut self) {
-        self.add_mix(Focus::Members);
+    pub(super) fn add_member_changes(&mut self) {
         let stream = &mut self.stream("member-changes");
         let (founders, nodes) = (self.cluster.members, self.cluster.nodes());
         let mut next_spare = founders + 1;
@@ -250,12 +152,18 @@ impl Plan {
             let fault = Fault::ChangeMember { target, change };
             self.schedule.faults.push(fault.at(at_ms));
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+
+    pub(super) fn add_founding(&mut self) {
+        match has_volumes(self.seed) {
+            true => self.add_lost_volumes(),
+            false => self.add_late_founders(),
+        }
     }
 
     /// Two of five members start late, while one of the other three has lost its directory and
     /// reaches only the late ones. Together, these three are a majority with empty directories.
-    fn add_founding(&mut self) {
+    fn add_late_founders(&mut self) {
         let stream = &mut self.stream("faults");
         let first = stream.between(0, 4);
         let member = |number: u64| (first + number) % 5 + 1;
@@ -295,7 +203,7 @@ fn has_volumes(seed: u64) -> bool {
 }
 
 fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
-    let mut members = stream.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5, 5]);
+    let mut members = stream.pick(focus.row().members);
     let mut heartbeat_ms = stream.pick(&[20, 50, 100, 100, 200, 200, 500]);
     let link_min = stream.magnitude(50, 2_000);
     let mut link_us = Span(link_min, link_min * stream.pick(&[1, 3, 10]));
@@ -303,39 +211,17 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
-        Focus::Everything
-        | Focus::Backups
-        | Focus::Values
-        | Focus::Recipes
-        | Focus::Upgrades
-        | Focus::Production
-        | Focus::Anything
-        | Focus::Crossed => {}
-        Focus::Crashes => (members, fsync_max) = (3, 8_000),
-        Focus::Founding if has_volumes => members = members.max(3),
-        Focus::Founding => members = 5,
-        Focus::Failover
-        | Focus::Repair
-        | Focus::Discovery
-        | Focus::Generations
-        | Focus::Surroundings => members = stream.pick(&[3, 3, 5]),
-        Focus::Lifecycle => {
-            members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
-            spares = MACHINES - members;
-        }
+        Focus::Crashes => fsync_max = 8_000,
+        Focus::Founding if !has_volumes => members = 5,
+        Focus::Lifecycle => spares = MACHINES - members,
+        Focus::Lasting => spares = u64::from(members == 1 || stream.chance(20)),
+        Focus::Members => spares = stream.between(1, (7 - members).min(4)),
         Focus::Sharing => {
             // Few entries are committed while a request is on its way, which `fairness` counts.
             (link_us, fsync_min, fsync_max) = (Span(100, 1_000), 3_000, 8_000);
             (heartbeat_ms, spares) = (heartbeat_ms.max(100), stream.between(0, 1));
         }
-        Focus::Lasting => {
-            members = stream.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5]);
-            spares = u64::from(members == 1 || stream.chance(20));
-        }
-        Focus::Members => {
-            members = stream.pick(&[1, 1, 2, 3, 3, 3, 4, 5]);
-            spares = stream.between(1, (7 - members).min(4));
-        }
+        _ => {}
     }
     let skewed = stream.chance(50);
     let rate = |_| if skewed { ppm(stream) } else { 0 };
@@ -368,15 +254,8 @@ mod tests {
     use crate::plan::{Fault, Focus, Plan};
 
     /// Default plans, without those of other focuses.
-    fn plans(seeds: usize) -> impl Iterator<Item = Plan> {
-        let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
-        let plans = plans.filter(|plan| {
-            !plan.has_procedures()
-                && plan.lasting.is_none()
-                && *plan != Plan::generate(plan.seed, Focus::Anything)
-                && *plan != Plan::generate(plan.seed, Focus::Crossed)
-        });
-        plans.take(seeds)
+    fn plans(seeds: u64) -> impl Iterator<Item = Plan> {
+        (0..seeds).map(|seed| Plan::of_focus(seed, Focus::Everything))
     }
 
     #[test]

@@ -95,7 +95,6 @@ impl Plan {
         }
         let faults = &mut self.schedule.faults;
         faults.retain(|timed| timed.at_ms >= founded_ms);
-        faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Gives the members a flag, one after the other: all of them in `all_percent` of the cases. Returns the time at which the

@@ -1,9 +1,11 @@
 //! Plans whose faults stay for as long as clients work. The members have the default timings and limits.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Fault, FileKind, Limits, MemberStep, Plan, Span, Stream, Target, generate::WARM_UP_MS,
+    Duty, Fault, FileKind, Limits, MemberStep, Plan, Span, Stream, Target, generate::WARM_UP_MS,
 };
 
 /// When the faults begin, in milliseconds.
@@ -32,9 +34,9 @@ const BACKLOG_BYTES: u64 = 6_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lasting {
-    /// A sound majority must serve in each period of this length, in milliseconds.
+    /// The longest gap in the service of a member with [`Duty::NoGap`], in milliseconds.
     pub serve_ms: u64,
-    /// Additional time after the last large put if a link is throttled, in milliseconds.
+    /// How long a throttled link may need for a backlog, in milliseconds. A member is not stalled in this time.
     pub catch_up_ms: u64,
     /// Maximum size of the files of a member with a working disk, in bytes.
     pub disk_bytes: u64,
@@ -164,10 +166,45 @@ impl Plan {
                 (0..count).map(|_| stream.between(1, nodes)).collect()
             }
         };
-        for number in victims {
+        for &number in &victims {
             self.add_lasting_fault(stream, number);
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+        let sound = (1..=members).filter(|it| !victims.contains(it)).count();
+        if 2 * sound as u64 > members {
+            // A throttled link need not outrun the large puts.
+            self.expect_majority(kbit_per_s.map_or(0, |_| during_ms.max() + catch_up_ms));
+        }
+    }
+
+    /// A disk that hangs or fills may have its effect long after its fault has begun, so only some plans have a healthy core.
+    fn expect_majority(&mut self, from_ms: u64) {
+        let run_ms = self.schedule.run_ms;
+        let faults = self
+            .schedule
+            .faults
+            .iter()
+            .filter(|it| it.over_ms() == run_ms);
+        let faults: Vec<&Fault> = faults.map(|it| &it.fault).collect();
+        let broken = faults
+            .iter()
+            .filter(|it| !matches!(it, Fault::Throttle { .. }));
+        let broken: BTreeSet<u64> = broken.flat_map(|it| it.named_members()).collect();
+        let is_prompt = faults.iter().all(|it| {
+            matches!(
+                it,
+                Fault::Crash { .. }
+                    | Fault::StallFiles {
+                        files: FileKind::Log,
+                        ..
+                    }
+            )
+        });
+        let except = || broken.iter().copied().map(Target::Member);
+        self.expect(Duty::NoGap.during(Span(from_ms, run_ms)).except(except()));
+        if is_prompt {
+            let core = Duty::Healthy.during(Span(ONSET_MS.max(), run_ms));
+            self.expect(core.except(except()).within(SERVE_MS - ONSET_MS.max()));
+        }
     }
 
     /// Adds the serving learner, and priorities. A restart of the preferred member then causes a hand-over during the faults.

@@ -4,7 +4,7 @@ use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Span, Stream, Takeover, Target, generate::WARM_UP_MS, mix};
+use super::{Fault, Plan, Span, Stream, Takeover, Target, generate::WARM_UP_MS, mix};
 
 /// Number of machines in these plans.
 pub(super) const MACHINES: u64 = 6;
@@ -190,7 +190,7 @@ impl Plan {
             }
         }
         let (stream, end_ms) = (&mut operator.stream, operator.at_ms);
-        self.add_mix(Focus::Lifecycle);
+        self.add_mix();
         self.schedule.run_ms = end_ms + stream.between(1_000, 4_000);
         let run_ms = self.schedule.run_ms;
         let percent = stream.pick(&[0, 20, 50, 100]);
@@ -207,7 +207,6 @@ impl Plan {
         let steps = operator.steps.into_iter();
         let steps = steps.map(|(at_ms, fault)| fault.at(at_ms));
         self.schedule.faults.extend(steps);
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }
 

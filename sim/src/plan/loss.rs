@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fault, Plan, Target, check::minority, generate::WARM_UP_MS};
 
-/// A member that breaks permanently when the clients stop. The others, a majority, must continue
+/// A member that breaks permanently when the other faults are over. The others, a majority, must continue
 /// without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -46,7 +46,7 @@ impl Plan {
     pub(super) fn add_losses(&mut self) {
         let (stream, members) = (&mut self.stream("losses"), self.cluster.members);
         let most = minority(members);
-        if most == 0 || !stream.chance(25) {
+        if most == 0 || !stream.chance(35) {
             return;
         }
         let first = stream.between(0, members - 1);

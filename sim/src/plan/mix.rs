@@ -2,8 +2,7 @@
 //! little of everything does nothing often enough.
 
 use super::{
-    AlarmName, CrashAt, Fault, Focus, Plan, Span, Stream, Target, check::minority,
-    generate::WARM_UP_MS,
+    AlarmName, CrashAt, Fault, Plan, Span, Stream, Target, check::minority, generate::WARM_UP_MS,
 };
 
 /// Maximum deviation of a clock from true time, in parts per million.
@@ -115,32 +114,49 @@ pub(super) fn slow_fsync(stream: &mut Stream, _: u64, target: Target, for_ms: u6
 }
 
 impl Plan {
-    /// Selects how long clients work, and adds faults until then.
-    pub(super) fn add_mix(&mut self, focus: Focus) {
+    /// Selects how long clients work, and adds a random choice of faults until then.
+    pub(super) fn add_mix(&mut self) {
+        self.add_choice(self.is_light());
+    }
+
+    /// The same for a plan whose clients never rest.
+    pub(super) fn add_long_mix(&mut self) {
+        self.add_choice(false);
+    }
+
+    fn add_choice(&mut self, is_light: bool) {
+        let stream = &mut self.stream("kinds");
+        let together: &[Kind] = if self.cluster.nodes() > 1 {
+            &TOGETHER
+        } else {
+            &[]
+        };
+        let weighted = ALONE.iter().chain(together).filter_map(|&kind| {
+            let weight = 1 << stream.between(0, 4);
+            stream.chance(55).then_some((kind, weight))
+        });
+        let kinds: Vec<_> = weighted.collect();
+        self.add_weighted(&kinds, stream.pick(&[300, 1_000, 3_000, 8_000]), is_light);
+    }
+
+    pub(super) fn add_crashes(&mut self) {
+        self.add_weighted(
+            &[(crash, 6), (power_failure, 1), (slow_fsync, 1)],
+            100,
+            self.is_light(),
+        );
+    }
+
+    fn add_weighted(&mut self, kinds: &[(Kind, u64)], longest_ms: u64, is_light: bool) {
         let (stream, members) = (&mut self.stream("faults"), self.cluster.nodes());
-        // Without a leader, little is tested.
-        let least_ms = 5 * self.cluster.election_ms;
-        let run_ms = if self.is_light(focus) {
+        let run_ms = if is_light {
             Span(6_000, 16_000)
         } else {
             Span(8_000, 30_000)
         };
-        self.schedule.run_ms = stream.within(run_ms).max(least_ms);
-        let mut longest_ms = stream.pick(&[300, 1_000, 3_000, 8_000]);
-        let together: &[Kind] = if members > 1 { &TOGETHER } else { &[] };
-        let (mut kinds, mut weights) = (Vec::new(), Vec::new());
-        for &kind in ALONE.iter().chain(together) {
-            let weight = 1 << stream.between(0, 4);
-            if stream.chance(55) {
-                kinds.push(kind);
-                weights.push(weight);
-            }
-        }
-        if focus == Focus::Crashes {
-            kinds = vec![crash, power_failure, slow_fsync];
-            weights = vec![6, 1, 1];
-            longest_ms = 100;
-        }
+        // Without a leader, little is tested.
+        self.schedule.run_ms = stream.within(run_ms).max(5 * self.cluster.election_ms);
+        let (kinds, weights): (Vec<Kind>, Vec<u64>) = kinds.iter().copied().unzip();
         let gap_ms = stream.magnitude(100, 1_500);
         if !kinds.is_empty() {
             self.scatter(stream, gap_ms, 70, |stream| {

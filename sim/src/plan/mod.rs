@@ -12,8 +12,10 @@ mod check;
 mod connections;
 mod crash_at;
 mod crossing;
+mod expectations;
 mod failover;
 mod fault;
+mod focus;
 mod generate;
 mod generations;
 mod knobs;
@@ -47,9 +49,10 @@ pub use backups::{BackupMistake, Backups};
 pub use bursts::{Burst, Bursts};
 pub use check::Invalid;
 pub use crash_at::CrashAt;
+pub use expectations::{Duty, Expectation};
 pub(crate) use fault::last_over_ms;
 pub use fault::{AlarmName, Fault, FileKind, MemberStep, Side, TimedFault, ring_gaps};
-pub use generate::Focus;
+pub use focus::Focus;
 pub use knobs::Limits;
 pub use lasting::{Bulk, Lasting};
 pub use lifecycle::{Founder, Step};
@@ -82,6 +85,9 @@ pub struct Plan {
     /// The planted bug that a kept plan must find.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finds: Option<String>,
+    /// The oracle that must find that bug.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
     /// The members and the links between them.
     pub cluster: Cluster,
     /// The disks, send buffers and CPU limits of their machines.
@@ -141,11 +147,17 @@ pub struct Cluster {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// How long the clients work, in milliseconds. All faults are over by then.
+    /// The time for the faults, in milliseconds.
     pub run_ms: u64,
-    /// How long a correct cluster may then take to converge and to serve, in milliseconds.
+    /// How long the clients then go on with a healthy core, in milliseconds. This includes [`Plan::recovery_ms`].
+    #[serde(default)]
+    pub calm_ms: u64,
+    /// How long a correct cluster may take to converge after the clients have stopped, in milliseconds.
     pub quiet_ms: u64,
-    /// Members that stay broken after the clients have stopped. They are a minority.
+    /// What members owe during the faults.
+    #[serde(default)]
+    pub expect: Vec<Expectation>,
+    /// Members that stay broken after the other faults. They are a minority, and the others are the core.
     #[serde(default)]
     pub lost: Vec<Loss>,
     /// The faults, sorted by time.
@@ -174,7 +186,7 @@ fn is_zero(number: &u64) -> bool {
 }
 
 impl Plan {
-    /// Returns the members that must recover and serve requests after the clients have stopped.
+    /// Returns the members that must recover and serve requests after the last fault.
     pub fn core(&self) -> Vec<u64> {
         let is_lost = |member: &u64| self.schedule.lost.iter().any(|loss| loss.member == *member);
         (1..=self.cluster.members)

@@ -1,6 +1,6 @@
 //! The limits and the upkeep that production has, at a scale that a short run reaches.
 
-use super::{Focus, Plan, Span};
+use super::{Plan, Span};
 
 /// What a version of a key needs in addition to its value, at most, in bytes.
 const VERSION_BYTES: u64 = 320;
@@ -28,9 +28,6 @@ impl Plan {
         (workload.large, workload.greedy_gap_ms) = (None, None);
         workload.weights.put = workload.weights.put.max(8);
         workload.timeout_ms = 8_000;
-        self.add_mix(Focus::Production);
-        self.add_disk_faults();
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Maximum size of one write as it counts against a limit, in bytes.

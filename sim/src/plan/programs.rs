@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Span, Stream, Target, TimedFault, mix};
+use super::{Fault, Plan, Span, Stream, Target, TimedFault, mix};
 
 /// Maximum number of nodes.
 const NODES_MAX: usize = 64;
@@ -173,7 +173,6 @@ impl Plan {
         let schedule = &mut self.schedule;
         schedule.run_ms = schedule.run_ms.max(at_ms + for_ms);
         schedule.faults.push(TimedFault { at_ms, fault });
-        schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Lets a running member get a snapshot whose history is compacted, so that its name server misses events.
@@ -190,7 +189,6 @@ impl Plan {
         self.schedule.run_ms = self.schedule.run_ms.max(at_ms + for_ms);
         let schedule = &mut self.schedule.faults;
         schedule.extend(faults.map(|(at_ms, fault)| TimedFault { at_ms, fault }));
-        schedule.sort_by_key(|timed| timed.at_ms);
         (
             self.knobs.snapshot_entries,
             self.knobs.snapshot_keep_entries,
@@ -215,7 +213,6 @@ impl Plan {
         let nodes = nodes.iter().map(ToString::to_string).collect();
         self.programs = Some(Programs { suite, nodes });
         self.keep_one_client();
-        self.add_mix(Focus::Everything);
         self.add_node_faults();
     }
 
@@ -255,7 +252,6 @@ impl Plan {
                 keep: stream.magnitude(1, 10) - 1,
             });
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use quorate_probe::Point;
 
-use super::{CrashAt, Fault, Focus, Plan, mix::target};
+use super::{CrashAt, Fault, Plan, mix::target};
 
 /// Points between the steps of a repair.
 const CRASH_POINTS: [Point; 6] = [
@@ -16,7 +16,6 @@ const CRASH_POINTS: [Point; 6] = [
 
 impl Plan {
     pub(super) fn add_log_damage(&mut self) {
-        self.add_mix(Focus::Repair);
         let (stream, members) = (&mut self.stream("repair"), self.cluster.members);
         // Only segments that are not among the last ones are damaged.
         self.knobs.segment_bytes = stream.magnitude(4 << 10, 16 << 10);
@@ -48,6 +47,5 @@ impl Plan {
                 self.schedule.faults.extend(is_in_time.then_some(crash));
             }
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }

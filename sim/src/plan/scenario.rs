@@ -38,6 +38,7 @@ impl Scenario {
             seed,
             reaches: None,
             finds: None,
+            by: None,
             cluster: self.cluster(),
             // A member begins by filling segments with zeros.
             knobs: Limits {

@@ -3,7 +3,8 @@
 use quorate_probe::Point;
 
 use super::{
-    CrashAt, Fault, Plan, Span, Stream, Target, TimedFault, generate::WARM_UP_MS, last_over_ms, mix,
+    CrashAt, Duty, Fault, Plan, Span, Stream, Target, TimedFault, generate::WARM_UP_MS,
+    last_over_ms, mix,
 };
 
 /// Time to live of leases in plans with long suspensions, in seconds.
@@ -172,6 +173,9 @@ impl Restarts {
         let (mut turns, mut hasty) = ((1..=members).cycle(), plan.stream("hasty-restarts"));
         let pause_ms = Span(calm_ms + 300, calm_ms + 3_000);
         let first_ms = WARM_UP_MS + self.stream.within(pause_ms);
+        if self.are_alone && first_ms < plan.schedule.run_ms {
+            plan.expect(Duty::Answers.during(Span(first_ms - 100, plan.schedule.run_ms)));
+        }
         plan.repeat(&mut self.stream, first_ms, pause_ms, |stream, at_ms| {
             let target = match turns.next().filter(|_| self.in_turns) {
                 Some(member) => Target::Member(member),

@@ -2,11 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, MemberStep, Plan, Span, Stream, Target, generate::WARM_UP_MS};
-
-/// The time without faults at the end of these plans, in milliseconds. It is longer than their echo in
-/// any oracle.
-const CALM_MS: u64 = 20_000;
+use super::{Fault, MemberStep, Plan, Span, Stream, Target, generate::WARM_UP_MS};
 
 /// Prefixes of the clients' keys. Each but the last is a prefix of the next one.
 const PREFIXES: [&str; 4] = ["k", "k000", "k0000", "k001"];
@@ -43,7 +39,6 @@ impl Sharing {
 
 impl Plan {
     pub(super) fn add_sharing(&mut self) {
-        self.add_mix(Focus::Sharing);
         let stream = &mut self.stream("sharing");
         let (workload, knobs) = (&mut self.workload, &mut self.knobs);
         (workload.clients, workload.think_us) = (4, Span(30_000, 150_000));
@@ -62,12 +57,17 @@ impl Plan {
             0 => self.add_auth(false),
             _ => self.add_far_learner(stream),
         }
-        self.schedule.run_ms += CALM_MS;
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
-    /// The caller has to sort the faults.
-    pub(super) fn add_priorities_and_quotas(&mut self, stream: &mut Stream) {
+    /// Adds priorities and quotas to a quarter of the plans.
+    pub(super) fn add_some_sharing(&mut self) {
+        let stream = &mut self.stream("sharing");
+        if stream.chance(25) {
+            self.add_priorities_and_quotas(stream);
+        }
+    }
+
+    fn add_priorities_and_quotas(&mut self, stream: &mut Stream) {
         let priorities = (0..self.cluster.nodes()).map(|_| stream.pick(&[0, 1, 1, 2, 3]));
         self.sharing.priorities = priorities.collect();
         self.scatter(stream, 1_500, 0, |stream| Fault::SetQuota {

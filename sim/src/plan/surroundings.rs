@@ -1,15 +1,20 @@
 //! The world in which a cluster runs: distances, CPU limits, work that takes time, small disks and finite send buffers.
-//! These are no faults, so they excuse nothing. They only change the [`Pace`] that clients can expect.
+//! These are no faults. They only change the [`Pace`] that clients can expect.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bulk, Fault, Plan, Span, Stream, Target, Weights, generate::WARM_UP_MS, is_zero};
+use super::{
+    Bulk, Duty, Fault, Plan, Span, Stream, Target, Weights, generate::WARM_UP_MS, is_zero,
+};
 
 /// The period of a CPU limit, as in Kubernetes, in milliseconds.
 pub const CPU_PERIOD_MS: u64 = 100;
 
-/// When the faults of the focus begin, in milliseconds. Even on the longest links, the cluster has settled by then.
-const ONSET_MS: Span = Span(16_000, 18_000);
+/// When the faults of the focus begin, in milliseconds.
+const ONSET_MS: Span = Span(22_000, 24_000);
+
+/// When the first leader serves, even on the longest links, in milliseconds.
+const FOUNDED_MS: u64 = 15_000;
 
 /// What a request may take beyond its messages and syncs, in milliseconds: timers, pauses before retries, and the
 /// requests of other clients.
@@ -45,7 +50,7 @@ pub struct Surroundings {
     pub key_ms: u64,
 }
 
-/// What a client can expect of a member that is in no trouble. All times are in milliseconds.
+/// What a client can expect of a member that owes it service. All times are in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The longest time for a request.
@@ -62,6 +67,14 @@ pub struct Pace {
     pub work_ms: u64,
     /// Whether a CPU limit stops the busiest member.
     pub has_cpu_limit: bool,
+}
+
+impl Pace {
+    /// The time after which a member reports that its entries make no progress: five election timeouts, but at least 5 s,
+    /// by a slow clock, and the time until a monitor has noticed the report.
+    pub fn stall_ms(self) -> u64 {
+        (self.return_ms * 5 / RETURN_ELECTIONS).max(5_000) * 5 / 4 + 2_750
+    }
 }
 
 impl Surroundings {
@@ -119,7 +132,7 @@ impl Plan {
         (workload.timeout_ms, workload.window_bytes) = (20_000, 2 << 20);
         (workload.lease_holders, workload.lease_ttl_s) = (2, Span(5, 8));
         let at_ms = stream.within(ONSET_MS);
-        self.schedule.run_ms = at_ms + 25_000;
+        self.schedule.run_ms = at_ms + 20_000;
         let mut bulk = Bulk::NONE;
         match stream.weighted(&[4, 1, 1, 1, 1, 3]) {
             0 => self.add_distance(stream, at_ms),
@@ -130,7 +143,6 @@ impl Plan {
             _ => bulk = self.add_lasting_loss(stream, at_ms),
         }
         self.judge_while_faults_last(bulk, 0, 1);
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Round trips of up to 0.8 election timeouts by the fastest clock.
@@ -141,16 +153,18 @@ impl Plan {
         self.cluster.link_us = Span(longest_us * stream.pick(&[8, 10]) / 10, longest_us);
         // Each keep-alive takes several round trips.
         self.workload.lease_ttl_s = Span(8, 12);
-        let (target, for_ms) = (Target::Leader, self.schedule.run_ms - at_ms);
+        let run_ms = self.schedule.run_ms;
+        let (target, for_ms) = (Target::Leader, run_ms - at_ms);
         let fault = match stream.between(0, 3) {
-            0 => return,
+            0 => return self.expect(Duty::Healthy.during(Span(FOUNDED_MS, run_ms))),
             1 => Fault::Pause { target, for_ms },
             _ => Fault::Crash {
                 target,
                 down_ms: for_ms,
             },
         };
-        self.schedule.faults.push(fault.at(at_ms));
+        self.expect(Duty::Healthy.during(Span(FOUNDED_MS, at_ms)));
+        self.lose_leader(Duty::Healthy, fault, at_ms);
     }
 
     /// Steady writes, whose syncs seem slow on the member that is throttled.
@@ -163,6 +177,11 @@ impl Plan {
             get: 1,
             ..Weights::default()
         };
+        // Two leaders may take their throttling for a slow disk, and hand over.
+        let later = Span(ONSET_MS.min(), self.schedule.run_ms);
+        self.expect(Duty::NoGap.during(Span(0, self.schedule.run_ms)));
+        self.expect(Duty::Service.during(later));
+        self.expect(Duty::NoElection.during(later));
     }
 
     /// One delete takes longer than a member may be stalled, but less than its request timeout.
@@ -171,6 +190,7 @@ impl Plan {
         self.knobs.inline_command_keys = KEYS / 2;
         self.surroundings.key_ms = stream.between(5_600, 6_200) / KEYS;
         self.cluster.clock_ppm.fill(0);
+        self.expect(Duty::Healthy.during(Span(at_ms / 2, self.schedule.run_ms)));
         Bulk {
             during_ms: Span(at_ms / 2, self.schedule.run_ms / 2),
             puts: KEYS,
@@ -196,6 +216,9 @@ impl Plan {
                 .at(from_ms),
             );
         }
+        let crowded = Span(from_ms + WARM_UP_MS, self.schedule.run_ms);
+        self.expect(Duty::Renewals.during(crowded));
+        self.expect(Duty::NoElection.during(crowded));
         Bulk {
             during_ms: Span(from_ms + WARM_UP_MS, 20_000),
             puts: 1_000,
@@ -216,7 +239,14 @@ impl Plan {
             for_ms,
         };
         self.schedule.faults.push(fault.at(at_ms));
-        self.schedule.run_ms = at_ms + for_ms + 12_000;
+        let (back_ms, recovery_ms) = (at_ms + for_ms, self.recovery_ms());
+        self.schedule.run_ms = back_ms + recovery_ms + 5_000;
+        let (all, last) = (
+            Span(at_ms, self.schedule.run_ms),
+            Span(back_ms, self.schedule.run_ms),
+        );
+        self.expect(Duty::Healthy.during(all).except([Target::Follower]));
+        self.expect(Duty::Healthy.during(last).within(recovery_ms));
         Bulk {
             during_ms: Span(at_ms, at_ms + 2_000),
             puts: 20,
@@ -229,11 +259,10 @@ impl Plan {
     /// A disk fills; or the leader dies while members cannot open connections.
     fn add_lasting_loss(&mut self, stream: &mut Stream, at_ms: u64) -> Bulk {
         let for_ms = self.schedule.run_ms - at_ms;
-        let faults = &mut self.schedule.faults;
         if stream.chance(50) {
             self.surroundings.disk_bytes = Some(stream.between(200_000_000, 600_000_000));
             let target = stream.pick(&[Target::Leader, Target::Follower]);
-            faults.push(
+            self.schedule.faults.push(
                 Fault::FullDisk {
                     target,
                     room_bytes: 1,
@@ -242,6 +271,10 @@ impl Plan {
                 }
                 .at(at_ms),
             );
+            let others = Duty::Service
+                .during(Span(at_ms, self.schedule.run_ms))
+                .except([target]);
+            self.expect(others.within(self.recovery_ms()));
             return Bulk {
                 during_ms: Span(at_ms, at_ms + 5_000),
                 puts: 20,
@@ -258,9 +291,10 @@ impl Plan {
             target: Target::Leader,
             down_ms: for_ms - 2_000,
         };
+        let faults = &mut self.schedule.faults;
         faults.push(restart.at(4 * WARM_UP_MS));
         faults.push(Fault::NoNewConnections { for_ms }.at(at_ms));
-        faults.push(death.at(at_ms + 2_000));
+        self.lose_leader(Duty::Service, death, at_ms + 2_000);
         Bulk::NONE
     }
 }

@@ -31,21 +31,30 @@ impl FromStr for Plan {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.clone();
+        let expect = mem::take(&mut rest.schedule.expect);
         let lost = mem::take(&mut rest.schedule.lost);
         let faults = mem::take(&mut rest.schedule.faults);
         let text = toml::to_string(&rest).expect("numbers and names can be written as TOML");
-        let text = text.trim_end_matches("lost = []\nfaults = []\n");
+        let text = text.trim_end_matches("expect = []\nlost = []\nfaults = []\n");
         write!(f, "# {}\n\n{text}", self.summary())?;
         if !lost.is_empty() {
             let lost: Vec<String> = lost.iter().map(inline).collect();
             writeln!(f, "lost = [{}]", lost.join(", "))?;
         }
-        writeln!(f, "faults = [")?;
-        for fault in &faults {
-            writeln!(f, "  {},", inline(fault))?;
+        if !expect.is_empty() {
+            write_lines(f, "expect", &expect)?;
         }
-        writeln!(f, "]")
+        write_lines(f, "faults", &faults)
     }
+}
+
+/// Writes a list with one line for each item.
+fn write_lines(f: &mut fmt::Formatter<'_>, name: &str, items: &[impl Serialize]) -> fmt::Result {
+    writeln!(f, "{name} = [")?;
+    for item in items {
+        writeln!(f, "  {},", inline(item))?;
+    }
+    writeln!(f, "]")
 }
 
 /// Formats a value as an inline table: `{ at_ms = 1200, kind = "crash", … }`.
@@ -106,9 +115,11 @@ mod tests {
 
     #[test]
     fn rejects_unknown_fields_everywhere() {
-        let text = Plan::generate(3, Focus::Everything).to_string();
+        let texts = (0..).map(|seed| Plan::generate(seed, Focus::Everything).to_string());
+        let has_all = |it: &String| it.contains("point =") && it.contains("\"leader\"");
+        let text = texts.take(100).find(has_all).unwrap();
         for (right, wrong, reason) in [
-            ("seed = 3", "seed = 3\nsed = 4", "`sed`"),
+            ("seed =", "sed = 4\nseed =", "`sed`"),
             ("run_ms", "rum_ms = 1\nrun_ms", "`rum_ms`"),
             ("{ at_ms", "{ dawn_ms = 5, at_ms", "`dawn_ms`"),
             ("point =", "pint = 5, point =", "`pint`"),

@@ -3,7 +3,7 @@
 use quorate_core::Version;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Target, generate::WARM_UP_MS};
+use super::{Fault, Plan, Target, generate::WARM_UP_MS};
 
 /// A release, by the newest cluster version that it supports. In TOML: `"3.5.9"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +45,6 @@ impl Plan {
     /// All members begin with the previous release, and get the newest one in turn. In between and afterwards,
     /// some return to the old one.
     pub(super) fn add_upgrades(&mut self) {
-        self.add_mix(Focus::Upgrades);
         let (stream, members) = (&mut self.stream("upgrades"), self.cluster.members);
         let old = Release::PREVIOUS;
         self.cluster.release = Some(old);
@@ -71,6 +70,5 @@ impl Plan {
             let at_ms = WARM_UP_MS + step * step_ms - stream.between(0, step_ms / 2);
             self.schedule.faults.push(fault.at(at_ms));
         }
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }

@@ -3,7 +3,7 @@
 use quorate_probe::Point;
 use serde::{Deserialize, Serialize};
 
-use super::{CrashAt, Fault, Focus, Plan, Span, Stream, Target, mix::target};
+use super::{CrashAt, Fault, Plan, Span, Stream, Target, mix::target};
 
 /// Points between the steps in which value files and checkpoints replace each other.
 const CRASH_POINTS: [Point; 10] = [
@@ -45,7 +45,6 @@ impl Plan {
         let stream = &mut self.stream("values");
         self.use_value_files(stream);
         self.hold_old_values();
-        self.add_mix(Focus::Values);
         let members = self.cluster.members;
         let damage = match members {
             1 => Damage::None,
@@ -102,7 +101,6 @@ impl Plan {
             keep: stream.magnitude(1, 50) - 1,
         });
         self.vary_lost_files();
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Replaces most losses of a file by other harm.

@@ -1,11 +1,11 @@
 //! Members that run with `--auto-join`, as in a StatefulSet: they found their cluster during faults, lose
 //! their volumes, are copied, and get each other's addresses.
 
-use super::{Fault, Focus, Plan, Stream, Target, generate::WARM_UP_MS, lifecycle::STABLE_MS, mix};
+use super::{Fault, Plan, Stream, Target, generate::WARM_UP_MS, lifecycle::STABLE_MS, mix};
 
 impl Plan {
     pub(super) fn add_lost_volumes(&mut self) {
-        self.add_mix(Focus::Founding);
+        self.add_mix();
         let stream = &mut self.stream("volumes");
         let (members, percent) = (self.cluster.members, stream.pick(&[0, 20, 50]));
         self.cluster.auto_join = true;
@@ -36,7 +36,6 @@ impl Plan {
                 .push(Fault::RunCopies { for_ms }.at(copied_ms));
         }
         self.add_misdirections(50);
-        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Adds outdated addresses to this share of the plans, in percent.

@@ -33,6 +33,7 @@ struct Inner {
     ops: u64,
     watches: u64,
     restores: u64,
+    healed: bool,
     quiet: bool,
     lineages: BTreeMap<u64, Known>,
     /// The lineage of the last record, if there are several.
@@ -313,7 +314,17 @@ impl Recorder {
         self.fault(Incident::Harmless(text));
     }
 
-    /// Records that all faults are over, except those of members outside of `core`.
+    /// Notes that all faults are over, except those of members outside of the core.
+    pub fn heal(&self) {
+        self.inner().healed = true;
+    }
+
+    /// Whether that is so, or this lineage is over.
+    pub fn is_healed(&self) -> bool {
+        self.is_closed() || self.inner().healed
+    }
+
+    /// Records that the clients stop, and that `core` must converge.
     pub fn quiet(&self, bound_ms: u64, core: &[u64]) {
         let mut inner = self.inner();
         inner.quiet = true;
@@ -323,7 +334,7 @@ impl Recorder {
         inner.push(self.lineage, What::Quiet { bound_ms, lost });
     }
 
-    /// Whether all faults are over, or this lineage is.
+    /// Whether the clients are to stop, except for watchers.
     pub fn is_quiet(&self) -> bool {
         self.is_closed() || self.inner().quiet
     }

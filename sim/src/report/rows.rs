@@ -99,8 +99,7 @@ impl Rows {
             What::Invoke {
                 op, client, member, ..
             } => {
-                self.members.insert(*member);
-                self.ops_from.insert(*op, *client);
+                self.invoke(*op, *client, *member);
                 ("request", *client, 0)
             }
             What::Token { client, .. } => ("request", *client, 0),
@@ -155,13 +154,19 @@ impl Rows {
             | What::Begins(_)
             | What::Directories(_)
             | What::Pace(_)
-            | What::Bounds { .. }
+            | What::Bounds(_)
+            | What::Expects(_)
             | What::Lacks(_)
             | What::Inherits(_)
             | What::Abandoned
             | What::Members { .. } => ("run", 0, 0),
             What::Told { member, .. } | What::Crossed { member, .. } => ("told", 0, *member),
         }
+    }
+
+    fn invoke(&mut self, op: u64, client: u64, member: u64) {
+        self.members.insert(member);
+        self.ops_from.insert(op, client);
     }
 
     fn commit(&mut self, record: usize, revision: i64, leases: &[LeaseChange]) {

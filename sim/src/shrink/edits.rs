@@ -7,15 +7,16 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{members, tree};
-use crate::plan::{Fault, Limits, Plan, Span, TimedFault, last_over_ms};
+use crate::plan::{Expectation, Fault, Limits, Plan, Span, TimedFault, last_over_ms};
 
 /// Simplifies a plan. Leaves it unchanged if the edit is not applicable.
 pub(super) type Edit = Box<dyn Fn(&mut Plan)>;
 
 /// The edits to try on a plan, by kind. No edit undoes what another one has reduced, so shrinking
 /// terminates.
-pub(super) const EDITS: [fn(&Plan) -> Vec<Edit>; 10] = [
+pub(super) const EDITS: [fn(&Plan) -> Vec<Edit>; 11] = [
     earlier_end,
+    fewer_expectations,
     without_users,
     fewer_kinds,
     fewer_faults,
@@ -67,9 +68,28 @@ fn earlier_end(plan: &Plan) -> Vec<Edit> {
             schedule.faults.retain(|timed| timed.at_ms < end_ms);
             let over_ms = last_over_ms(&schedule.faults);
             schedule.run_ms = schedule.run_ms.min(end_ms.max(over_ms));
+            let run_ms = schedule.run_ms;
+            schedule.expect.retain_mut(|it| {
+                it.until_ms = it.until_ms.min(run_ms);
+                it.at_ms + it.within_ms < it.until_ms
+            });
         })
     };
     ends.into_iter().map(end_at).collect()
+}
+
+/// Removes the period after the faults, or an expectation.
+fn fewer_expectations(plan: &Plan) -> Vec<Edit> {
+    let remove = |it: Expectation| edit(move |plan| plan.schedule.expect.retain(|own| *own != it));
+    let expectations = plan.schedule.expect.clone().into_iter().map(remove);
+    let calm = edit(|plan| plan.schedule.calm_ms = 0);
+    [calm].into_iter().chain(expectations).collect()
+}
+
+/// An expectation holds only for the times and the members for which it was written.
+fn unless_scenario(plan: &Plan, edits: impl IntoIterator<Item = Edit>) -> Vec<Edit> {
+    let is_storm = plan.schedule.expect.is_empty();
+    edits.into_iter().filter(|_| is_storm).collect()
 }
 
 /// Removes all users, and the operator's changes to them.
@@ -162,7 +182,7 @@ fn fewer_members(plan: &Plan) -> Vec<Edit> {
     } else {
         plan.cluster.members
     };
-    (1..members).map(reduce).collect()
+    unless_scenario(plan, (1..members).map(reduce))
 }
 
 /// Shortens gaps between faults as far as possible, or by half of that, so that later faults and
@@ -184,7 +204,7 @@ fn shorter_gaps(plan: &Plan) -> Vec<Edit> {
     };
     let faults = 0..plan.schedule.faults.len();
     let edits = faults.flat_map(|at| [shorten(at, 1), shorten(at, 2)]);
-    edits.collect()
+    unless_scenario(plan, edits)
 }
 
 /// Shortens every duration of a fault to an eighth or to a half.
@@ -200,7 +220,7 @@ fn shorter_faults(plan: &Plan) -> Vec<Edit> {
             edits.push(lower(pointer.clone(), shorter));
         }
     }
-    edits
+    unless_scenario(plan, edits)
 }
 
 /// Uses the server's default limits, accurate clocks, no lost members, single numbers instead of

@@ -126,6 +126,7 @@ fn fingerprint(plan: &Plan) -> u64 {
         seed: _,
         reaches: _,
         finds: _,
+        by: _,
         cluster,
         surroundings,
         knobs,

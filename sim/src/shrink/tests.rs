@@ -181,7 +181,7 @@ fn keeps_the_time_to_recover_if_the_cluster_exceeds_it() {
 fn faults_of_removed_members_affect_the_remaining_ones() {
     for seed in 0..100 {
         let mut plan = Plan::generate(seed, Focus::Everything);
-        if plan.cluster.spares > 0 {
+        if plan.cluster.spares > 0 || !plan.schedule.expect.is_empty() {
             // Such plans keep their members.
             continue;
         }

@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::join;
 use madsim::{
-    task::spawn,
+    task::{JoinHandle, spawn},
     time::{Instant, sleep, timeout},
 };
 use quorate_client::Client;
@@ -18,10 +18,10 @@ use quorate_core::{
 use quorate_net::{Channel, ChannelOptions};
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 
-use super::{FIRST_MONITOR, Session, Users};
+use super::{FIRST_MONITOR, Session, Users, client_number};
 use crate::{
     cluster::{Cluster, Member, client_addr},
-    history::{Body, Outcome, Poll, Request, Told, What},
+    history::{Body, Bounds, Outcome, Poll, Request, Told, What},
     plan::Plan,
     recorder::Recorder,
 };
@@ -41,20 +41,24 @@ const KEY: &str = "monitor";
 /// See [`Poll::watched`].
 type Watched = Mutex<Option<i64>>;
 
-/// Starts the clients, if the plan has them. They run until the quiet phase begins.
-pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
-    let Some(lasting) = plan.lasting else { return };
+/// Starts the clients. They run until their tasks are aborted, but only read after the other clients have stopped.
+pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) -> Vec<JoinHandle<()>> {
     let recorder = &cluster.lineage().recorder;
-    recorder.push(What::Bounds {
-        serve_ms: lasting.serve_ms,
-        catch_up_ms: lasting.catch_up_ms,
-        disk_bytes: lasting.disk_bytes,
-    });
+    if let Some(lasting) = plan.lasting {
+        recorder.push(What::Bounds(Bounds {
+            serve_ms: lasting.serve_ms,
+            catch_up_ms: lasting.catch_up_ms,
+            disk_bytes: lasting.disk_bytes,
+        }));
+    }
+    let mut tasks = Vec::new();
     let limit = TIMEOUT_MIN.max(Duration::from_millis(plan.pace().request_ms + 1));
-    for number in 1..=cluster.len() {
+    for number in (1..=cluster.len()).filter(|it| {
+        plan.is_always_monitored() || cluster.is_current(*it) && recorder.has_started(*it)
+    }) {
         let mut session = Session::new(
             plan,
-            FIRST_MONITOR + number,
+            client_number(FIRST_MONITOR + number, recorder),
             number,
             users.root(),
             recorder.clone(),
@@ -66,18 +70,17 @@ pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
             cluster.clone(),
             recorder.clone(),
         );
-        spawn(call(session));
-        let end = sleep(Duration::from_millis(plan.schedule.run_ms));
-        spawn(async move {
+        tasks.push(spawn(call(session)));
+        tasks.push(spawn(async move {
             let watched = Watched::new(None);
             tokio::select! {
                 biased;
-                () = end => {}
                 () = poll(number, cluster.member(number), &watched, &recorder, limit) => {}
                 () = keep_watching(&library, &watched) => {}
             }
-        });
+        }));
     }
+    tasks
 }
 
 /// Writes, reads, and keeps a lease alive.
@@ -85,14 +88,18 @@ async fn call(mut session: Session) {
     let mut lease = None;
     for round in 1_u64.. {
         sleep(INTERVAL).await;
+        let get = RangeRequest::new(KeyRange::Key(KEY.into()));
         if session.recorder().is_quiet() {
-            return;
+            if let Some((id, _)) = lease.take() {
+                session.execute(Request::LeaseRevoke(id)).await;
+            }
+            session.execute(Request::Range(get.into())).await;
+            continue;
         }
         let put = PutRequest::new(KEY, format!("c{}-{round}", session.client()));
         if !matches!(session.execute(Request::Put(put)).await, Outcome::Ok(_)) {
             continue;
         }
-        let get = RangeRequest::new(KeyRange::Key(KEY.into()));
         session.execute(Request::Range(get.into())).await;
         if lease.is_none() {
             lease = session.grant(LEASE_TTL_S).await;

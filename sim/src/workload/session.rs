@@ -54,7 +54,7 @@ pub struct Session {
     backoff: Option<Duration>,
     /// Number of requests in a row that members have refused.
     refusals: u32,
-    pace: Option<Pace>,
+    pace: Pace,
 }
 
 impl Session {
@@ -198,10 +198,10 @@ impl Session {
         outcome
     }
 
-    /// Pauses, unless the client is in a burst or the faults are over.
+    /// Pauses, unless the client is in a burst or is to stop.
     pub(super) async fn rest(&mut self) {
-        if let Some(pace) = self.pace.as_mut().filter(|_| !self.recorder.is_quiet()) {
-            pace.wait().await;
+        if !self.recorder.is_quiet() {
+            self.pace.wait().await;
         }
     }
 

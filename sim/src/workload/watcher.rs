@@ -146,7 +146,8 @@ impl Watcher {
             let end = match clock::timeout(patience, calls.message()).await {
                 Ok(Ok(response)) => self.after_response(response, &calls).await,
                 Err(clock::Elapsed) if !is_creating => self.after_pause(&calls),
-                _ => Some(WatchEnd::Broken),
+                Err(clock::Elapsed) => Some(WatchEnd::Closed),
+                Ok(Err(_)) => Some(WatchEnd::Broken),
             };
             if let Some(end) = end {
                 return end;

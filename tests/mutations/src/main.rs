@@ -57,7 +57,7 @@ const SUITES: &[(&str, &str)] = &[
     ),
     (
         "late members",
-        "--workspace --test process -- has_started_alone before_its_first_start still_sends_its_snapshot",
+        "--workspace --test process -- has_started_alone before_its_first_start still_sends_its_snapshot refused_member_does_not",
     ),
     (
         "forced starts",

@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum as _};
 
 use super::{
     Result, Settings, at_path,
-    case::{Case, Report, flag_value, reports},
+    case::{Case, Failure, Report, flag_value, reports},
     children::Processes,
     commit,
     keep::KEPT_PLANS,
@@ -29,7 +29,7 @@ use summary::{Failed, Night};
 /// Number of seeds reserved for each second. No machine runs that many, so no seed is used twice.
 const SEEDS_PER_SECOND: u64 = 1_000;
 
-/// Maximum number of failures whose plans and traces are kept. Traces are long, and many failures
+/// After this many failures, only the first one of each cause keeps its plan and trace. Traces are long, and many failures
 /// usually have the same cause.
 const KEPT: usize = 20;
 
@@ -51,8 +51,7 @@ pub(super) struct NightlyArgs {
     /// Stop after this many seeds, if there is time left.
     #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
     runs: u64,
-    /// Run the kept plans and all focuses in turn, and fail if no run reaches some point of the code, or if an
-    /// oracle judges less than its recorded share.
+    /// Run the kept plans and all focuses in turn, and fail if no run reaches some point of the code.
     #[arg(long, conflicts_with_all = ["focus", "mutant"])]
     all: bool,
     /// Directory of the report. Default: target/sim-nightly/FIRST_SEED.
@@ -151,19 +150,21 @@ fn run_batch(
         night.coverage.extend(&report);
         if is_repeated(run) {
             night.repeated += 1;
-            if next()?.trace_hash() != report.trace_hash() {
+            if next()?.trace_hash != report.trace_hash {
                 let focus = flag_value(focuses[(run % kinds) as usize]);
                 let reason = format!(
                     "two runs differ\n  compare: cargo sim determinism --seeds {seed} --focus {focus}"
                 );
-                report = case.failed(&case.plan()?, &reason, None, &settings.out)?;
+                report = case.failed(&case.plan()?, Failure::other(reason), None, &settings.out)?;
             }
         }
-        if report.is_ok {
-            night.add_ok(&report.text);
+        if report.is_ok() {
+            night.statistics.push(report.stats);
         } else {
             let directory = out.join("failures").join(format!("seed-{seed}"));
-            let directory = Some(directory).filter(|_| night.failures.len() < KEPT);
+            let is_new =
+                (night.failures.iter()).all(|it| report.cause().as_ref() != Some(&it.cause));
+            let directory = Some(directory).filter(|_| is_new || night.failures.len() < KEPT);
             let failed = keep((seed, &case), &report, directory, settings)?;
             say(format!("{}  ({})", failed.reason, case.command()));
             night.failures.push(failed);
@@ -201,6 +202,7 @@ fn keep(
     Ok(Failed {
         seed,
         cause: report.cause().unwrap_or_default(),
+        is_of_liveness: report.failure.as_ref().is_some_and(Failure::is_of_liveness),
         reason: report.text.lines().next().unwrap_or_default().into(),
         directory,
         shrunk: String::new(),
@@ -208,12 +210,15 @@ fn keep(
     })
 }
 
-/// Selects the failures to shrink: the first one of each cause, then others.
+/// Selects the failures to shrink: the first one of each cause, then others. Violations of safety come first.
 fn to_shrink(failures: &[Failed]) -> Vec<usize> {
     let mut seen = BTreeSet::new();
-    let kept = (0..failures.len()).filter(|&at| failures[at].directory.is_some());
-    let (mut first, again): (Vec<usize>, Vec<usize>) =
-        kept.partition(|&at| seen.insert(&failures[at].cause));
+    let mut kept: Vec<usize> = (0..failures.len()).collect();
+    kept.retain(|&at| failures[at].directory.is_some());
+    kept.sort_by_key(|&at| failures[at].is_of_liveness);
+    let (mut first, again): (Vec<usize>, Vec<usize>) = kept
+        .into_iter()
+        .partition(|&at| seen.insert(&failures[at].cause));
     first.extend(again);
     first.truncate(SHRUNK);
     first

@@ -1,11 +1,25 @@
 //! Summary of a nightly run, as Markdown.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, path::PathBuf, time::Duration};
 
-use crate::cli::{coverage::Coverage, shares};
+use crate::{cli::coverage::Coverage, history::Stats};
 
 /// Maximum number of seeds listed for one cause.
 const SEEDS_LISTED: usize = 12;
+
+/// Takes one figure from the statistics of a run.
+type Figure = fn(&Stats) -> u64;
+
+const FIGURES: [(&str, Figure); 6] = [
+    ("operations", |it| it.ops),
+    ("watch events", |it| it.watch_events),
+    ("beginnings and ends of faults", |it| it.faults),
+    ("elections", |it| it.elections),
+    ("simulated milliseconds", |it| it.elapsed_ns / 1_000_000),
+    ("of these, with a healthy core", |it| {
+        it.healthy_ns / 1_000_000
+    }),
+];
 
 /// Results of a nightly run.
 #[derive(Debug, Default)]
@@ -18,14 +32,12 @@ pub(super) struct Night {
     pub(super) elapsed: Duration,
     /// Maximum number of runs at once.
     pub(super) jobs: usize,
-    /// Number of successful runs.
-    pub(super) ok: u64,
     /// Number of seeds that have run twice.
     pub(super) repeated: u64,
-    /// Set if the kept plans and all focuses have run, which together must reach all points and shares.
+    /// Set if the kept plans and all focuses have run, which together must reach all points.
     pub(super) kept_plans_pass: Option<bool>,
-    /// Sums of the statistics that successful runs print.
-    pub(super) statistics: Vec<(String, f64)>,
+    /// The statistics of the successful runs.
+    pub(super) statistics: Vec<Stats>,
     pub(super) coverage: Coverage,
     /// Sorted by seed.
     pub(super) failures: Vec<Failed>,
@@ -36,6 +48,8 @@ pub(super) struct Night {
 pub(super) struct Failed {
     pub(super) seed: u64,
     pub(super) cause: String,
+    /// Whether no oracle of safety rejects the run.
+    pub(super) is_of_liveness: bool,
     /// The reason, in one line.
     pub(super) reason: String,
     /// Directory of the plan, the trace and the report. Only the first failures have one.
@@ -48,50 +62,24 @@ pub(super) struct Failed {
 
 impl Night {
     pub(super) fn runs(&self) -> u64 {
-        self.ok + self.failures.len() as u64
+        (self.statistics.len() + self.failures.len()) as u64
     }
 
     pub(super) fn is_ok(&self) -> bool {
-        let is_complete = |pass| {
-            pass && self.coverage.missing().is_empty()
-                && shares::shortfalls(&self.coverage).is_empty()
-        };
+        let is_complete = |pass| pass && self.coverage.missing().is_empty();
         self.failures.is_empty() && self.kept_plans_pass.is_none_or(is_complete)
-    }
-
-    /// Adds a successful run with its output: `seed 2  ok  1501 ops (…), 1555 watch events  trace …`.
-    pub(super) fn add_ok(&mut self, output: &str) {
-        self.ok += 1;
-        let statistics = output.split("  ").nth(2).unwrap_or_default();
-        // Leave out what is in parentheses.
-        let parts = statistics.split(['(', ')']).step_by(2).collect::<String>();
-        for part in parts.split(',') {
-            let (number, name) = part.trim().split_once(' ').unwrap_or_default();
-            let Ok(number) = number.parse::<f64>() else {
-                continue;
-            };
-            match self.statistics.iter_mut().find(|(known, _)| known == name) {
-                Some((_, sum)) => *sum += number,
-                None => self.statistics.push((name.into(), number)),
-            }
-        }
     }
 
     /// Returns the summary.
     pub(super) fn summary(&self) -> String {
         let mut text = format!("# Simulated runs\n\n{}", self.head());
-        if !self.failures.is_empty() {
-            text += "\n## Failures by oracle\n\n| found by | runs | seeds |\n|---|---|---|\n";
-            text += &self.causes();
-            text += "\n## Failures\n";
-            self.failures
-                .iter()
-                .for_each(|failed| text += &failed.section());
-        }
+        text += &self.failures("Violations of safety, and crashes", false);
+        text += &self.failures("Failures to serve", true);
         if !self.statistics.is_empty() {
             text += "\n## Statistics of successful runs\n\n| figure | sum |\n|---|---|\n";
-            for (name, sum) in &self.statistics {
-                text += &format!("| {name} | {sum:.0} |\n");
+            for (name, figure) in FIGURES {
+                let sum: u64 = self.statistics.iter().map(figure).sum();
+                text += &format!("| {name} | {sum} |\n");
             }
         }
         text + &format!("\n## Coverage\n\n{}", self.coverage.summary())
@@ -106,7 +94,7 @@ impl Night {
         let minutes = self.elapsed.as_secs_f64() / 60.0;
         let rate = runs as f64 / minutes.max(1e-3);
         let commit = self.commit;
-        let (jobs, ok, failed) = (self.jobs, self.ok, self.failures.len());
+        let (jobs, ok, failed) = (self.jobs, self.statistics.len(), self.failures.len());
         let repeated = self.repeated;
         let head = format!(
             "* commit: {commit}\n* seeds: {seeds}\n* runs: {runs} in {minutes:.1} minutes, {rate:.0} \
@@ -116,28 +104,37 @@ impl Night {
             return head;
         };
         let kept = if pass { "ok" } else { "FAILED" };
-        let (points, shortfalls) = (self.coverage.points(), shares::shortfalls(&self.coverage));
-        format!("{head}* kept plans: {kept}\n* {points}\n{shortfalls}")
+        format!("{head}* kept plans: {kept}\n* {}\n", self.coverage.points())
     }
 
-    /// Returns a table row for each cause, the most frequent one first.
-    fn causes(&self) -> String {
-        let mut seeds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for failed in &self.failures {
-            let seeds = seeds.entry(&failed.cause).or_default();
-            seeds.push(failed.seed.to_string());
+    /// Returns the failures of one sort: a table of their causes, with the most frequent one first, and their files.
+    fn failures(&self, heading: &str, is_of_liveness: bool) -> String {
+        let mut causes: BTreeMap<&str, Vec<&Failed>> = BTreeMap::new();
+        for failed in self
+            .failures
+            .iter()
+            .filter(|it| it.is_of_liveness == is_of_liveness)
+        {
+            causes.entry(&failed.cause).or_default().push(failed);
         }
-        let mut rows: Vec<_> = seeds.into_iter().collect();
-        rows.sort_by_key(|(_, seeds)| usize::MAX - seeds.len());
-        let rows = rows.into_iter().map(|(cause, mut seeds)| {
-            let (cause, count) = (cause.replace('|', "\\|"), seeds.len());
-            if count > SEEDS_LISTED {
-                seeds.truncate(SEEDS_LISTED);
-                seeds.push("…".into());
-            }
-            format!("| {cause} | {count} | {} |\n", seeds.join(", "))
-        });
-        rows.collect()
+        if causes.is_empty() {
+            return String::new();
+        }
+        let mut causes: Vec<_> = causes.into_iter().collect();
+        causes.sort_by_key(|(_, runs)| Reverse(runs.len()));
+        let mut text = format!("\n## {heading}\n\n| cause | runs | seeds |\n|---|---|---|\n");
+        for (cause, runs) in &causes {
+            let listed = runs.iter().take(SEEDS_LISTED).map(|it| it.seed.to_string());
+            let more = (runs.len() > SEEDS_LISTED).then(|| "…".to_owned());
+            let seeds = listed.chain(more).collect::<Vec<_>>().join(", ");
+            text += &format!(
+                "| {} | {} | {seeds} |\n",
+                cause.replace('|', "\\|"),
+                runs.len()
+            );
+        }
+        let grouped = causes.iter().flat_map(|(_, runs)| runs);
+        text + &grouped.map(|it| it.section()).collect::<String>()
     }
 }
 
@@ -170,7 +167,7 @@ fn code(text: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use super::{Failed, Night};
+    use super::{Failed, Night, Stats};
 
     #[test]
     fn summary_without_failures_is_short() {
@@ -181,28 +178,23 @@ mod tests {
             jobs: 2,
             ..Night::default()
         };
-        for ops in [1501, 99] {
-            night.add_ok(&format!(
-                "seed 2  ok  {ops} ops (1490 ok, 5 refused, 6 unknown), 1555 watch events, 48 faults \
-                 (0 of disks), 31.5 s simulated  trace 5f38  1.5 s"
-            ));
-        }
+        night.statistics.extend([1501, 99].map(|ops| Stats {
+            ops,
+            ..Stats::default()
+        }));
         let summary = night.summary();
         let (text, coverage) = summary.split_once("\n## Coverage\n").unwrap();
         assert!(coverage.contains("points reached"), "{coverage}");
-        assert_eq!(
-            text,
-            "# Simulated runs\n\n* commit: abc\n* seeds: 1000..1001\n* runs: 2 in 1.5 minutes, 1 per \
+        let expected = "# Simulated runs\n\n* commit: abc\n* seeds: 1000..1001\n* runs: 2 in 1.5 minutes, 1 per \
              minute, 2 at once\n* 2 ok, 0 failed\n* seeds that ran twice: 0\n\n## Statistics of successful runs\n\n\
-             | figure | sum |\n|---|---|\n| ops | 1600 |\n| watch events | 3110 |\n| faults | 96 |\n\
-             | s simulated | 63 |\n"
-        );
+             | figure | sum |\n|---|---|\n| operations | 1600 |\n";
+        assert!(text.starts_with(expected), "{text}");
         let text = Night::default().summary();
         assert!(text.contains("* seeds: none, from 0 on\n"), "{text}");
     }
 
     #[test]
-    fn a_night_of_all_focuses_fails_if_a_point_or_a_share_is_not_reached() {
+    fn a_night_of_all_focuses_fails_if_a_point_is_not_reached() {
         let mut night = Night::default();
         assert!(night.is_ok());
         night.kept_plans_pass = Some(true);
@@ -213,24 +205,22 @@ mod tests {
                 .map(|it| (format!("point/{}", it.name()), 1))
                 .collect(),
         );
-        assert!(!night.is_ok());
-        let judged = crate::oracles::ORACLES.map(|it| (format!("oracle/{}/judged", it.name), 1));
-        night.coverage.add(judged.into());
         assert!(night.is_ok());
         night.kept_plans_pass = Some(false);
         assert!(!night.is_ok());
     }
 
     #[test]
-    fn counts_failures_by_oracle_and_shows_kept_ones() {
+    fn groups_failures_by_cause_with_those_of_safety_first() {
         let failed = |seed, cause: &str| Failed {
             seed,
             cause: cause.into(),
+            is_of_liveness: cause == "service",
             ..Failed::default()
         };
         let mut night = Night {
             first_seed: 5,
-            failures: (10..30).map(|seed| failed(seed, "panic: # | #")).collect(),
+            failures: (10..30).map(|seed| failed(seed, "service")).collect(),
             ..Night::default()
         };
         night.failures.push(Failed {
@@ -244,13 +234,14 @@ mod tests {
         for part in [
             "* seeds: 5..25\n",
             "* 0 ok, 21 failed\n",
-            "|---|---|---|\n| panic: # \\| # | 20 | 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, … |\n\
-             | watch | 1 | 6 |\n",
+            "## Violations of safety, and crashes\n\n| cause | runs | seeds |\n|---|---|---|\n| watch | 1 | 6 |\n",
+            "| service | 20 | 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, … |\n",
             "### Seed 6\n\n    seed 6  FAILED  watch: a gap\n\nIn `out/seed-6`. To repeat it:\n\n    \
              cargo sim run --plan a.toml\n\nShrunk:\n\n    faults 9 → 1\n    replay\n",
         ] {
             assert!(text.contains(part), "{part}\nis not in\n{text}");
         }
+        assert!(text.find("| watch") < text.find("| service"), "{text}");
         assert!(!text.contains("### Seed 10"), "{text}");
     }
 }

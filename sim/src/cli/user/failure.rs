@@ -36,7 +36,8 @@ impl Runs {
             "\n  replay: {}",
             self.test.command(SEEDS, &seed.to_string())
         );
-        if !has_trace(report) {
+        // There is no trace if the process has died or hangs.
+        if report.trace_hash.is_none() {
             return Ok(text);
         }
         self.check_determinism(plan)
@@ -51,7 +52,7 @@ impl Runs {
 
     pub(super) fn describe_saved(&self, plan: &Path, report: &Report) -> Result<String> {
         let text = format!("{} has failed: {}", plan.display(), reason(report));
-        match has_trace(report) {
+        match report.trace_hash.is_some() {
             true => Ok(text + &self.write_report(plan)?),
             false => Ok(text),
         }
@@ -85,20 +86,9 @@ impl Runs {
     }
 }
 
-/// There is none if the process has died or hangs.
-fn has_trace(report: &Report) -> bool {
-    report.text.contains("\n  trace: ")
-}
-
 /// Returns the verdict of a report and the commit, without the files of the run, which are temporary.
 fn reason(report: &Report) -> String {
-    let text = report
-        .text
-        .split_once("  FAILED  ")
-        .map_or(&*report.text, |(_, rest)| rest);
-    let text = text
-        .rsplit_once("\n  plan: ")
-        .map_or(text, |(first, _)| first);
+    let text = report.failure.as_ref().map_or("", |it| &it.reason);
     let advice = ADVICE.iter().filter(|(part, _)| text.contains(part));
     let advice: String = advice.map(|(_, it)| format!("\n  {it}")).collect();
     let text = text.trim_start_matches("programs: ");

@@ -120,7 +120,7 @@ impl Runs {
             return Err(format!("{} would not run the programs of this test; it needs suite = \"user\" in [programs]", plan.display()).into());
         }
         let report = case.in_child(&self.settings)?;
-        if !report.is_ok {
+        if !report.is_ok() {
             return Err(self.describe_saved(plan, &report)?.into());
         }
         println!("{} has passed", plan.display());
@@ -147,7 +147,7 @@ impl Runs {
             let cases = cases.collect::<Result<Vec<_>>>()?;
             let failed = reports(&cases, &self.settings)?
                 .zip(batch)
-                .find(|(it, _)| !it.as_ref().is_ok_and(|it| it.is_ok));
+                .find(|(it, _)| !it.as_ref().is_ok_and(|it| it.is_ok()));
             if let Some((report, seed)) = failed {
                 return Err(self.describe_seed(seed, &save(seed)?, &report?)?.into());
             }

@@ -1,19 +1,16 @@
 //! The test that is running: its files, and how to start it again.
 
 use std::{
-    env, io,
+    env,
     path::{Path, PathBuf},
     process::Command,
     thread,
 };
 
-use crate::cli::{Result, children::Finished, quoted, say};
+use crate::cli::{Result, quoted};
 
 /// Has the arguments of `cargo sim` for a child process, as JSON.
 const ARGUMENTS: &str = "QUORATE_SIM_ARGUMENTS";
-
-/// A child process prints this before its verdict. Earlier output is that of the test and its programs.
-const VERDICT: &str = "\n-- verdict of the simulation --\n";
 
 /// The directory with the saved plans of all tests, in the user's package.
 const SAVED_PLANS: &str = "simulation-plans";
@@ -59,13 +56,6 @@ impl Test {
             .ok()
             .map(|it| serde_json::from_str(&it))
             .transpose()?)
-    }
-
-    /// In a child process, separates the verdict from earlier output.
-    pub(in crate::cli) fn announce_verdict() {
-        if env::var_os(ARGUMENTS).is_some() {
-            say(VERDICT.trim_end());
-        }
     }
 
     pub(super) fn title(&self) -> &str {
@@ -118,20 +108,5 @@ impl Test {
             Some(name) => command.args(["--exact", "--include-ignored", "--nocapture", name]),
             None => command.args(env::args_os().skip(1)),
         };
-    }
-
-    /// Removes the output before the verdict.
-    pub(in crate::cli) fn verdict(mut finished: Finished) -> io::Result<Finished> {
-        match finished.stdout.rsplit_once(VERDICT) {
-            Some((_, verdict)) => finished.stdout = verdict.to_owned(),
-            None if matches!(finished.code(), Some(0 | 1)) => {
-                return Err(io::Error::other(
-                    "a run has ended without a verdict; the test must always reach `run`, on its own thread, and \
-                     programs must not call process::exit",
-                ));
-            }
-            None => {}
-        }
-        Ok(finished)
     }
 }

@@ -123,7 +123,7 @@ impl BackupStore {
     async fn operate(&self) -> io::Result<()> {
         let backups = self.settings();
         sleep(Duration::from_millis(self.draw(backups.store_ms))).await;
-        if self.recorder.is_quiet() || self.draw(99) >= backups.failures_percent {
+        if self.recorder.is_healed() || self.draw(99) >= backups.failures_percent {
             return Ok(());
         }
         self.recorder.fault(Incident::BackupStoreFails);

@@ -98,6 +98,7 @@ text_form!(DiskFault {
     IsZeroed { file, offset } = "a sector of {} becomes zero at {}",
     IsUnreadable { file, offset } = "reads of {} fail at {}",
     IsSetBack = "its directory is set back",
+    Lies = "it only pretends to sync",
     IsWiped = "its directory is gone",
     HasOldCopy = "it has an older copy of its directory",
     ReadsFail(percent) = "reads are slow, and {} percent fail",

@@ -10,8 +10,8 @@ use quorate_text::{
 
 use super::{Text, incident, pattern::text_form};
 use crate::{
-    history::{Beginning, LeaseChange, Procedure, Record, WatchEnd, WatchOpen, What},
-    plan::Pace,
+    history::{Beginning, Bounds, LeaseChange, Procedure, Record, WatchEnd, WatchOpen, What},
+    plan::{Duty, Expectation, Pace, Target},
 };
 
 impl Display for Record {
@@ -60,7 +60,8 @@ text_form!(What(write, read) {
     Sent { message, from, to, text } = "message{} n{} to n{} {}",
     Lineage { number } = "history {}",
     Begins(beginning) = "begins {}",
-    Bounds { serve_ms, catch_up_ms, disk_bytes } = "bounds serve_ms={} catch_up_ms={} disk_bytes={}",
+    Bounds(bounds) = "bounds {}",
+    Expects(expectation) = "expects {}",
     Pace(pace) = "pace {}",
     Directories(members) = "directories {}",
     Lacks(keys) = "lacks {}",
@@ -74,6 +75,28 @@ text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from=
 
 text_form!(struct Pace { request_ms, event_ms, return_ms, renewal_ms, start_ms, work_ms, has_cpu_limit } =
     "request_ms={} event_ms={} return_ms={} renewal_ms={} start_ms={} work_ms={} cpu_limit={}");
+
+text_form!(struct Bounds { serve_ms, catch_up_ms, disk_bytes } = "serve_ms={} catch_up_ms={} disk_bytes={}");
+
+text_form!(struct Expectation { that, at_ms, within_ms, until_ms, except } =
+    "{} at_ms={} within_ms={} until_ms={} except {}");
+
+text_form!(Duty {
+    Healthy = "healthy",
+    Service = "service",
+    Ready = "ready",
+    NoElection = "no-election",
+    Expiry = "expiry",
+    Answers = "answers",
+    Renewals = "renewals",
+    NoGap = "no-gap",
+});
+
+text_form!(Target {
+    Leader = "leader",
+    Follower = "follower",
+    Member(member) = "n{}",
+});
 
 text_form!(Procedure {
     TakenOver = "taken-over",

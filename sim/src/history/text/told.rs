@@ -18,6 +18,7 @@ text_form!(Told {
     Raises(revision) = "raises @{}",
     Occupies { bytes, limit, excess_max } = "occupies {} limit={} excess_max={}",
     Polled(poll) = "is polled {}",
+    Installs = "installs a snapshot",
     HasRoom = "has room",
     Progress(progress) = "has progress {}",
     Expires(ttl_s) = "expires tokens ttl_s={}",

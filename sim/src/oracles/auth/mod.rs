@@ -31,15 +31,13 @@ use self::{
     rights::{Needed, all_keys},
     timeline::Timeline,
 };
-use super::{
-    Finding, Tally,
-    clocks::Clocks,
-    tally,
-    troubles::{Cause, Troubles},
+use super::{Finding, clocks::Clocks};
+use crate::{
+    history::{Body, History, Operation, Outcome, Period, Request, Told, What, reason},
+    plan::Duty,
 };
-use crate::history::{Body, History, Operation, Outcome, Request, Told, What, reason};
 
-pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     let tells = |what: &What| matches!(what, What::Committed { .. } | What::AuthChanged { .. });
     if !history.records().iter().any(|entry| tells(&entry.what)) {
         return Ok(());
@@ -51,7 +49,7 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         log: Log::of(history, &operations),
         timeline,
         progress: Progress::of_members(history),
-        troubles: Troubles::of(history),
+        periods: history.periods(Duty::Service),
         clocks: Clocks::of(history),
         token_ttl_ns: token_ttl_s(history).saturating_mul(1_000_000_000),
     };
@@ -59,21 +57,13 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         match operation.end {
             Some((end_ns, _, Outcome::Ok(_))) => judge.check_answer(operation, end_ns)?,
             Some((end_ns, _, Outcome::Failed(text))) => {
-                judge.check_refusal(operation, end_ns, text, tally)?;
+                judge.check_refusal(operation, end_ns, text)?;
             }
             _ => {}
         }
     }
     judge.check_streams(history)?;
     passwords::check(history, &operations)
-}
-
-/// The number of answers in a lineage with authentication.
-pub(super) fn answers(history: &History) -> u64 {
-    match is_ever_enabled(history) {
-        true => tally::answers(history),
-        false => 0,
-    }
 }
 
 pub(super) fn is_ever_enabled(history: &History) -> bool {
@@ -152,7 +142,8 @@ struct Judge<'a> {
     log: Log,
     timeline: Timeline,
     progress: Progress,
-    troubles: Troubles,
+    /// When members neither restart nor need a snapshot.
+    periods: Vec<Period>,
     clocks: Clocks,
     /// Time to live of simple tokens in nanoseconds; 0 if it is not known.
     token_ttl_ns: u64,
@@ -167,32 +158,18 @@ impl Judge<'_> {
     }
 
     /// Whether `member` may have lost a token by this time. A simple one ends with a change of its user,
-    /// with its time, or with a restart or a snapshot of the member, which need a fault. The others depend
+    /// with its time, or with a restart or a snapshot of a member that owes no service. The others depend
     /// on the wall clock.
-    fn may_have_ended(
-        &self,
-        token: &Token<'_>,
-        member: u64,
-        at_ns: u64,
-        tally: &mut Tally,
-    ) -> bool {
-        let excuse = match token.kind {
-            Kind::Foreign => return true,
-            Kind::Simple { before, .. }
-                if before <= self.timeline.get(self.timeline.newest(at_ns)).index
-                    || self.clocks.fastest_ns(token.asked_ns, at_ns) >= self.token_ttl_ns =>
-            {
-                return true;
+    fn may_have_ended(&self, token: &Token<'_>, member: u64, at_ns: u64) -> bool {
+        match token.kind {
+            Kind::Foreign | Kind::Signed { .. } => true,
+            Kind::Simple { before, .. } => {
+                before <= self.timeline.get(self.timeline.newest(at_ns)).index
+                    || self.clocks.fastest_ns(token.asked_ns, at_ns) >= self.token_ttl_ns
+                    || self.progress.forgets(member, token.asked_ns..=at_ns)
+                        && !(self.periods.iter()).any(|it| it.covers(member, token.asked_ns, at_ns))
             }
-            // A member that has applied nothing since a fault may still need a snapshot for that fault.
-            Kind::Simple { .. } => {
-                let since_ns = self.progress.last_step_ns(member, token.asked_ns);
-                let cause = self.troubles.slowing(member, since_ns..=at_ns);
-                cause.map(Cause::name)
-            }
-            Kind::Signed { .. } => Some("signed-token"),
-        };
-        excuse.inspect(|reason| tally.excuse(reason, 1)).is_some()
+        }
     }
 
     /// Whether a request with `token` is allowed at this stage.
@@ -320,7 +297,6 @@ impl Judge<'_> {
         operation: &Operation<'_>,
         end_ns: u64,
         text: &str,
-        tally: &mut Tally,
     ) -> Result<(), Finding> {
         let token = self.token(operation.login);
         let is_local = match operation.request {
@@ -348,8 +324,7 @@ impl Judge<'_> {
             reason::NO_TOKEN => is_on(&met) && (token.is_none() || is_off(&ever)),
             reason::BAD_TOKEN => {
                 is_on(&ever)
-                    && token
-                        .is_some_and(|it| self.may_have_ended(it, operation.member, end_ns, tally))
+                    && token.is_some_and(|it| self.may_have_ended(it, operation.member, end_ns))
             }
             reason::OLD_TOKEN => match token.map(|token| &token.kind) {
                 None => false,

@@ -200,11 +200,3 @@ pub(super) fn first<'a>(state: &'a State, keys: &KeyRange) -> Option<&'a KeyValu
     let all = state.iter().filter(|kv| keys.contains(&kv.key));
     all.min_by_key(|kv| kv.create_revision)
 }
-
-/// The number of calls with a known outcome.
-pub(super) fn calls(history: &History) -> u64 {
-    let operations = history.operations().into_iter();
-    operations
-        .filter(|it| matches!(it.request, Request::Queue(_)) && !it.is_unknown())
-        .count() as u64
-}

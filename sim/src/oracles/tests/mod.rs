@@ -75,21 +75,6 @@ fn all_oracles_accept_good_histories() {
 }
 
 #[test]
-fn time_is_excused_only_for_the_members_that_a_fault_affects() {
-    let text = "0 cluster n1 n2 n3\n0 n1 starts\n0 n2 starts\n0 n3 starts\n0.95 n1 leads term=2\n\
-                10 fault n3 loses its power\n15 fault n2 stands still\n20 abandoned";
-    let tally = |name| {
-        let oracle = ORACLES.iter().find(|it| it.name == name).unwrap();
-        oracle.judge(&parse(name, text)).unwrap()
-    };
-    // The start takes 3 s. The leader has no majority for 5 s, and n3 is down for 10 s.
-    let (elections, logs) = (tally("elections"), tally("logs"));
-    assert_eq!((elections.all, elections.judged()), (20_000, 12_000));
-    assert_eq!((logs.all, logs.judged()), (60_000, 12_000 + 12_000 + 7_000));
-    assert_eq!(logs.excused["start"], 9_000);
-}
-
-#[test]
 fn each_history_directory_belongs_to_an_oracle() {
     let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("histories");
     for entry in fs::read_dir(directory).unwrap() {

@@ -6,12 +6,13 @@ use crate::plan::{Harm, Part, Step, Target};
 impl Fault {
     /// Returns the name of the kind in a plan, the duration in milliseconds (0 if there is nothing
     /// to end) and the affected members.
+    #[rustfmt::skip]
     fn properties(&self) -> (&'static str, u64, Vec<Target>) {
+        let numbered = |members: &[u64]| members.iter().copied().map(Target::Member).collect();
+        let sum = |times_ms: &[u64]| times_ms.iter().copied().fold(0, u64::saturating_add);
         match *self {
             Self::Crash { target, down_ms } => ("crash", down_ms, vec![target]),
-            Self::Kill {
-                target, down_ms, ..
-            } => ("kill", down_ms, vec![target]),
+            Self::Kill { target, down_ms, .. } => ("kill", down_ms, vec![target]),
             Self::Restart { target, down_ms } => ("restart", down_ms, vec![target]),
             Self::PowerFailure { down_ms } => ("power-failure", down_ms, Vec::new()),
             Self::CrashAt(ref crash) => ("crash-at", crash.lasts_ms(), vec![crash.target]),
@@ -29,27 +30,10 @@ impl Fault {
             Self::BitRot { target, down_ms } => ("bit-rot", down_ms, vec![target]),
             Self::DamageLog { target, down_ms } => ("damage-log", down_ms, vec![target]),
             Self::BadReads { target, for_ms, .. } => ("bad-reads", for_ms, vec![target]),
-            Self::RotValues {
-                target, down_ms, ..
-            } => ("rot-values", down_ms, vec![target]),
+            Self::RotValues { target, down_ms, .. } => ("rot-values", down_ms, vec![target]),
             Self::LoseValueFile { target, down_ms } => ("lose-value-file", down_ms, vec![target]),
-            Self::HarmValueFiles { target, for_ms, .. } => {
-                ("harm-value-files", for_ms, vec![target])
-            }
-            Self::WipeDisk {
-                target,
-                down_ms,
-                for_ms,
-            } => ("wipe-disk", down_ms.saturating_add(for_ms), vec![target]),
-            Self::OldCopy {
-                target,
-                age_ms,
-                down_ms,
-                for_ms,
-            } => {
-                let lasts_ms = age_ms.saturating_add(down_ms).saturating_add(for_ms);
-                ("old-copy", lasts_ms, vec![target])
-            }
+            Self::HarmValueFiles { target, for_ms, .. } => ("harm-value-files", for_ms, vec![target]),
+            Self::WipeDisk { target, down_ms, for_ms } => ("wipe-disk", sum(&[down_ms, for_ms]), vec![target]),
             Self::Alarm { target, for_ms, .. } => ("alarm", for_ms, vec![target]),
             Self::TransferLeader { to } => ("transfer-leader", 0, vec![to]),
             Self::Pause { target, for_ms } => ("pause", for_ms, vec![target]),
@@ -58,55 +42,21 @@ impl Fault {
             Self::ChangeRoles { target } => ("change-roles", 0, vec![target]),
             Self::ChangeAuth { target, .. } => ("change-auth", 0, vec![target]),
             Self::ChangeMember { target, .. } => ("change-member", 0, vec![target]),
-            Self::ReplaceMember { target, by } => {
-                ("replace-member", 0, vec![target, Target::Member(by)])
-            }
+            Self::ReplaceMember { target, by } => ("replace-member", 0, vec![target, Target::Member(by)]),
             Self::Compact { .. } => ("compact", 0, Vec::new()),
             Self::Restore { .. } => ("restore", 0, Vec::new()),
             Self::Node { fault, for_ms, .. } => (fault.kind(), for_ms, Vec::new()),
             Self::Operate { ref step } => step.properties(),
-            Self::Install {
-                target, down_ms, ..
-            } => ("install", down_ms, vec![target]),
-            _ => self.further_properties(),
-        }
-    }
-
-    /// The same for faults without a budget, for those of `--auto-join`, and for quotas.
-    fn further_properties(&self) -> (&'static str, u64, Vec<Target>) {
-        match *self {
-            Self::Damage {
-                target, down_ms, ..
-            } => ("damage", down_ms, vec![target]),
+            Self::Install { target, down_ms, .. } => ("install", down_ms, vec![target]),
+            Self::Damage { target, down_ms, .. } => ("damage", down_ms, vec![target]),
             Self::LoseVolume { target, down_ms } => ("lose-volume", down_ms, vec![target]),
             Self::HideVolumes { spared, for_ms } => ("hide-volumes", for_ms, vec![spared]),
-            Self::SetGeneration {
-                target,
-                survivor,
-                down_ms,
-                ..
-            } => {
-                let named = [target].into_iter().chain(survivor.map(Target::Member));
-                ("set-generation", down_ms, named.collect())
-            }
             Self::RunCopies { for_ms } => ("run-copies", for_ms, Vec::new()),
             Self::ForeignBackups { .. } => ("foreign-backups", 0, Vec::new()),
             Self::MisleadBackups { .. } => ("mislead-backups", 0, Vec::new()),
             Self::SetQuota { .. } => ("set-quota", 0, Vec::new()),
             Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
-            Self::SetBack {
-                target,
-                age_ms,
-                down_ms,
-            } => ("set-back", age_ms.saturating_add(down_ms), vec![target]),
-            _ => self.network_properties(),
-        }
-    }
-
-    /// The same for a fault of the network.
-    fn network_properties(&self) -> (&'static str, u64, Vec<Target>) {
-        let numbered = |members: &[u64]| members.iter().copied().map(Target::Member).collect();
-        match *self {
+            Self::SetBack { target, age_ms, down_ms } => ("set-back", sum(&[age_ms, down_ms]), vec![target]),
             Self::Isolate { target, for_ms, .. } => ("isolate", for_ms, vec![target]),
             Self::Split { ref group, for_ms } => ("split", for_ms, numbered(group)),
             Self::OneWay { from, to, for_ms } => ("one-way", for_ms, vec![from, to]),
@@ -116,25 +66,17 @@ impl Fault {
             Self::Cut { target, .. } => ("cut", 0, vec![target]),
             Self::ForgeReset { target, refused_ms } => ("forge-reset", refused_ms, vec![target]),
             Self::SlowLink { target, for_ms, .. } => ("slow-link", for_ms, vec![target]),
-            Self::Delay {
-                from, to, for_ms, ..
-            } => ("delay", for_ms, vec![from, to]),
-            Self::HoldConnection {
-                caller,
-                callee,
-                for_ms,
-                ..
-            } => ("hold-connection", for_ms, vec![caller, callee]),
-            Self::EndConnection {
-                caller,
-                callee,
-                for_ms,
-                ..
-            } => ("end-connection", for_ms, vec![caller, callee]),
+            Self::Delay { from, to, for_ms, .. } => ("delay", for_ms, vec![from, to]),
+            Self::HoldConnection { caller, callee, for_ms, .. } => ("hold-connection", for_ms, vec![caller, callee]),
+            Self::EndConnection { caller, callee, for_ms, .. } => ("end-connection", for_ms, vec![caller, callee]),
             Self::RefusePeers { target, for_ms } => ("refuse-peers", for_ms, vec![target]),
             Self::NoNewConnections { for_ms } => ("no-new-connections", for_ms, Vec::new()),
             Self::Misdirect { target, to, for_ms } => ("misdirect", for_ms, vec![target, to]),
-            _ => unreachable!("{self:?} has no properties"),
+            Self::OldCopy { target, age_ms, down_ms, for_ms } => ("old-copy", sum(&[age_ms, down_ms, for_ms]), vec![target]),
+            Self::LyingDisks { for_ms, down_ms } => ("lying-disks", sum(&[for_ms, down_ms]), Vec::new()),
+            Self::SetGeneration { target, survivor, down_ms, .. } => {
+                ("set-generation", down_ms, [target].into_iter().chain(survivor.map(Target::Member)).collect())
+            }
         }
     }
 
@@ -162,7 +104,7 @@ impl Fault {
     }
 
     /// Whether the fault stops members or disturbs the connections between them.
-    pub(in crate::plan) fn disturbs(&self) -> bool {
+    pub(crate) fn disturbs(&self) -> bool {
         !matches!(
             self,
             Self::ClockRate { .. }
@@ -198,6 +140,7 @@ impl Fault {
                     | Self::DamageLog { .. }
                     | Self::Damage { .. }
                     | Self::SetBack { .. }
+                    | Self::LyingDisks { .. }
                     | Self::FlipHash { .. }
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }

@@ -187,6 +187,16 @@ function followAddress() {
   if (to > from) show(from, to);
 }
 
+// Shows the records of the first violation, with as much time around them as lies between them.
+function showViolation() {
+  const records = data.violations[0]?.records ?? [];
+  if (records.length === 0) return;
+  const [first, last] = [Math.min(...records), Math.max(...records)];
+  goTo(last);
+  const margin = Math.max((timeOf[last] - timeOf[first]) / 2, 1e8);
+  show(timeOf[first] - margin, timeOf[last] + margin);
+}
+
 readColours();
 addFilters();
 showVerdict();
@@ -195,6 +205,7 @@ showFooter();
 showTrace();
 resize();
 show(0, endOfRun);
+showViolation();
 followAddress();
 addEventListener("hashchange", followAddress);
 new ResizeObserver(resize).observe(stage);
