@@ -39,14 +39,16 @@ pub enum DiskTrouble {
     #[error("a write of the log has not completed for {0:.1?}")]
     Stalled(Duration),
     /// Syncs were slow for some seconds.
-    #[error("syncs of the log are slow: they take {own:.1?}, and {majority:.1?} on a majority")]
+    #[error(
+        "the last syncs of the log were slow: they took {own:.1?}, and {majority:.1?} on a majority"
+    )]
     Slow {
         /// The latest time of this member.
         own: Duration,
         /// That of a majority.
         majority: Duration,
     },
-    /// Syncs are no slower than those of a majority any more, but not for long enough to rely on that.
+    /// Syncs are fast again, but not for long enough to rely on that.
     #[error(
         "syncs of the log were slow a moment ago; the member is ready again when they stay fast"
     )]
@@ -166,7 +168,7 @@ impl Disks {
 
     pub(super) fn slowness(&self, cx: &Context) -> Option<DiskTrouble> {
         let (own, majority) = (self.own_sync, cx.majority_sync);
-        self.is_slow.then(|| match is_slow_sync(cx, own) {
+        self.is_slow.then(|| match own >= SLOW_SYNC_MIN {
             true => DiskTrouble::Slow { own, majority },
             false => DiskTrouble::Recovering,
         })
