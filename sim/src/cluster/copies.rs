@@ -29,7 +29,7 @@ impl Cluster {
             .collect();
         self.lineage()
             .recorder
-            .harmless(format!("copies of {} members start", copies.len()));
+            .note(format!("copies of {} members start", copies.len()));
         let started = Instant::now();
         while started.elapsed() < time {
             sleep(POLL).await;

@@ -62,7 +62,7 @@ impl Damages {
         }
         let copy = member.disk().copy();
         self.recorder
-            .harmless(format!("the directory of n{number} is copied"));
+            .note(format!("the directory of n{number} is copied"));
         sleep(age).await;
         let replace = || {
             member.disk().crash();

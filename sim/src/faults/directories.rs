@@ -85,7 +85,7 @@ impl Directories {
         let (copy, copied) = (member.disk().copy(), server.consensus().log.progress());
         drop(server);
         self.recorder
-            .harmless(format!("the directory of n{number} is copied"));
+            .note(format!("the directory of n{number} is copied"));
         sleep(age).await;
         if member.may_halt() || !self.is_remembered(number, copied) || !member.crash() {
             return;

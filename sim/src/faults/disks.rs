@@ -145,7 +145,7 @@ impl Disks {
             );
             member.disk().restore(&rot);
             self.recorder
-                .harmless(format!("the damaged file of n{number} is restored"));
+                .note(format!("the damaged file of n{number} is restored"));
         }
         self.start_again(member, number, false);
     }

@@ -216,7 +216,7 @@ impl Network {
             .fault(Incident::ConnectionsBreak { member: victim });
         if clients {
             self.recorder
-                .harmless(format!("connections of n{victim} with clients break"));
+                .note(format!("connections of n{victim} with clients break"));
         }
         for other in self.neighbours(victim, clients) {
             reset_connections(member_ip(victim), other);

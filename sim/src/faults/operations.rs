@@ -154,7 +154,7 @@ impl Operations {
     pub(super) fn defragment(&self, target: Target) {
         let number = self.cluster.resolve(target);
         let text = format!("n{number} is asked to defragment");
-        self.ask(number, Incident::Harmless(text), async move |server| {
+        self.ask(number, Incident::Note(text), async move |server| {
             let _ = server.defragment().await;
         });
     }
@@ -164,7 +164,7 @@ impl Operations {
         let at = self.cluster.resolve(target);
         let (adds, name) = (fault.is_multiple_of(2), format!("role-{}", fault / 2));
         let what = if adds { "added" } else { "removed" };
-        self.recorder.harmless(format!("{name} is {what} at n{at}"));
+        self.recorder.note(format!("{name} is {what} at n{at}"));
         let mut operator = operator.lock().await;
         operator.go_to(at);
         let change = match adds {
@@ -180,7 +180,7 @@ impl Operations {
         bytes: Option<u64>,
         operator: &Mutex<Session>,
     ) {
-        self.recorder.harmless(match bytes {
+        self.recorder.note(match bytes {
             Some(bytes) => format!("the quota of {prefix} is set to {bytes} bytes"),
             None => format!("the quota of {prefix} is deleted"),
         });

@@ -95,8 +95,10 @@ impl Processes {
 
     pub(super) fn jump_wall_clock(&self, target: Target, wall_ms: i64) {
         let number = self.cluster.resolve(target);
-        self.recorder
-            .harmless(format!("wall clock of n{number} jumps by {wall_ms} ms"));
+        self.recorder.fault(Incident::WallClockJumps {
+            member: number,
+            by_ms: wall_ms,
+        });
         self.cluster.lineage().backups.mislead();
         self.cluster.member(number).jump_wall_clock(wall_ms);
     }

@@ -105,6 +105,13 @@ pub enum Incident {
         /// By how much, in milliseconds.
         by_ms: u64,
     },
+    /// The wall clock of a member jumps.
+    WallClockJumps {
+        /// The member.
+        member: u64,
+        /// By how much, in milliseconds.
+        by_ms: i64,
+    },
     /// A request to the store of backups fails.
     BackupStoreFails,
     /// Another cluster writes backups, the members have separate stores, or a wall clock jumps.
@@ -161,10 +168,7 @@ pub enum Incident {
         /// Its successor.
         to: u64,
     },
-    /// An event that does not disturb the members.
-    Harmless(String),
-    /// A step of the operator that may disturb all members for a moment, such as a change of the
-    /// members. An unknown fault in a trace is parsed as this variant.
+    /// Another event, such as a step of the operator. An unknown fault in a trace is parsed as this variant.
     Note(String),
 }
 

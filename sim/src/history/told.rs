@@ -186,8 +186,8 @@ pub struct Poll {
     pub applied: u64,
     /// The index of the last entry in the log.
     pub last: u64,
-    /// The last revision that a watch which requires a leader has delivered, if that watch is open.
-    pub watched: Option<i64>,
+    /// The number of the monitor's watch, which requires a leader, if that watch is open.
+    pub watched: Option<u64>,
     /// The size of the files.
     pub disk_bytes: u64,
 }

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{History, Outcome, Request, What};
+use super::{History, Outcome, Request, Told, What};
+
+/// With this limit, oracles can add times without an overflow.
+const TIME_MAX_NS: u64 = 10 * 365 * 86_400 * 1_000_000_000;
 
 /// An inconsistent history. The fault is in the recorder or in the text, not in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,11 +28,39 @@ impl History {
             if entry.at_ns < last_ns {
                 return Err(refuse("time goes back".into()));
             }
+            if entry
+                .at_ns
+                .max(longest_ms(&entry.what).saturating_mul(1_000_000))
+                > TIME_MAX_NS
+            {
+                return Err(refuse("a time is longer than ten years".into()));
+            }
             last_ns = entry.at_ns;
             known.check(&entry.what).map_err(refuse)?;
         }
         Ok(())
     }
+}
+
+/// The longest duration that a record states, in milliseconds.
+fn longest_ms(what: &What) -> u64 {
+    let times_ms = match what {
+        What::Pace(it) => vec![
+            it.request_ms,
+            it.event_ms,
+            it.return_ms,
+            it.renewal_ms,
+            it.start_ms,
+            it.work_ms,
+        ],
+        What::Bounds(it) => vec![it.serve_ms, it.catch_up_ms],
+        What::Told {
+            told: Told::Polled(it),
+            ..
+        } => vec![it.took_ms],
+        _ => Vec::new(),
+    };
+    times_ms.into_iter().max().unwrap_or(0)
 }
 
 /// Identifiers introduced by the records so far.

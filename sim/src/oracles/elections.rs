@@ -20,7 +20,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         let is_owed = (periods.iter()).any(|it| (it.from_ns..=it.to_ns).contains(&entry.at_ns));
         if is_owed && priority <= old_priority {
             let text = format!(
-                "n{member} was elected for term {term} at {}, although no election was needed",
+                "n{member} was elected for term {term} at {}, in a period in which the leader must stay",
                 seconds(entry.at_ns)
             );
             return Finding::err(text, [record]);

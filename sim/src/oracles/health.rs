@@ -53,9 +53,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                 passes,
                 "passes a health check",
             )?;
-            // A member learns of the entries anew from each leader.
-            let state = |it: &Polled| (it.poll.watched.is_some(), term(history, it.at_ns));
-            for same in same.chunk_by(|one, next| state(one) == state(next)) {
+            for same in same.chunk_by(|one, next| one.poll.watched == next.poll.watched) {
                 let is_open = |it: &Polled| it.poll.watched.is_some();
                 check_stall(
                     member,
@@ -76,7 +74,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                 .iter()
                 .any(|it| it.covers(member, now.at_ns, end_ns))
             {
-                let text = format!("n{member} fails a health check without a reason");
+                let text = format!("n{member} fails a health check while it must be ready");
                 return Finding::err(text, [now.record]);
             }
         }
@@ -106,14 +104,6 @@ fn check_stall(
         }
         None => Ok(()),
     }
-}
-
-/// The term of the last leader.
-fn term(history: &History, at_ns: u64) -> Option<u64> {
-    history.latest(at_ns, |it| match it {
-        What::Leader { term, .. } => Some(*term),
-        _ => None,
-    })
 }
 
 /// The last index that any member has applied.

@@ -65,5 +65,5 @@ fn may_repeat(history: &History) -> bool {
 }
 
 fn sets_clock_back(incident: &Incident) -> bool {
-    matches!(incident, Incident::Harmless(text) if text.starts_with("wall clock") && text.contains("jumps by -"))
+    matches!(incident, Incident::WallClockJumps { by_ms: ..0, .. })
 }

@@ -14,7 +14,6 @@ impl Plan {
     /// Checks that the values are consistent, and that all faults are over when the clients stop.
     pub fn check(&self) -> Result<(), Invalid> {
         let wrong = self.wrong_number().or_else(|| self.wrong_members());
-        let wrong = wrong.or_else(|| self.wrong_expectations());
         if let Some(reason) = wrong.or_else(|| self.wrong_programs().or(self.wrong_generations())) {
             return Err(Invalid(reason.into()));
         }
@@ -44,6 +43,18 @@ impl Plan {
         }
         if let Some((name, _)) = spans.iter().find(|(_, span)| span.min() > span.max()) {
             return Err(Invalid(format!("{name} ends before it begins")));
+        }
+        for expected in &self.schedule.expect {
+            if let Some(reason) = self.wrong_expectation(expected) {
+                let at_ms = expected.at_ms;
+                return Err(Invalid(format!("the expectation at {at_ms} ms {reason}")));
+            }
+        }
+        let recovery_ms = self.recovery_ms();
+        if (1..=recovery_ms).contains(&self.schedule.calm_ms) {
+            return Err(Invalid(format!(
+                "schedule.calm_ms must be above {recovery_ms}, because the core has that long to recover; or set it to 0"
+            )));
         }
         for timed in &self.schedule.faults {
             if let Some(reason) = self.wrong_fault(timed) {
@@ -103,6 +114,8 @@ impl Plan {
             Some("surroundings.send_buffer_bytes is 0")
         } else if self.surroundings.throttled_ms >= CPU_PERIOD_MS {
             Some("surroundings.throttled_ms leaves no time of the 100 ms")
+        } else if schedule.run_ms.max(schedule.calm_ms) > 86_400_000 {
+            Some("schedule.run_ms or schedule.calm_ms is longer than a day")
         } else if schedule.quiet_ms == 0 {
             Some("schedule.quiet_ms is 0")
         } else if !schedule.faults.is_sorted_by_key(|timed| timed.at_ms) {
@@ -165,7 +178,9 @@ impl Plan {
         let mut named = fault.named_members();
         named.sort_unstable();
         if timed.over_ms() > self.schedule.run_ms {
-            Some("is not over when the clients stop, so the cluster need not recover")
+            Some(
+                "is not over when the clients stop, so the cluster need not recover; shorten it, or raise schedule.run_ms",
+            )
         } else if fault.is_damage() && named.is_empty() {
             Some("does not name its member by number")
         } else if named.iter().any(|member| !(1..=members).contains(member)) {

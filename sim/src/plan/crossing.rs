@@ -5,7 +5,7 @@ use clap::ValueEnum as _;
 use super::{BackupMistake, Fault, Focus, Plan, Stream, TimedFault, generate::WARM_UP_MS};
 
 /// Share of the lenders from which a plan borrows, in percent.
-const LENDER_PERCENT: u64 = 50;
+const LENDER_PERCENT: u64 = 65;
 
 /// Share of the plans that get backups, whatever their focus, in percent.
 const BACKUPS_PERCENT: u64 = 25;

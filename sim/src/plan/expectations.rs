@@ -11,7 +11,7 @@ const RECONNECT_MS: u64 = 8_000;
 const REDIAL_MS: u64 = 4_000;
 
 /// How long the clients of a generated plan go on after the bound, in milliseconds.
-const JUDGED_MS: u64 = 8_000;
+const JUDGED_MS: u64 = 10_000;
 
 /// A duty of some members in a period of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,10 +94,15 @@ impl Plan {
         RECONNECT_MS.max(unnoticed_ms + pace.return_ms) + pace.start_ms
     }
 
-    /// Whether the monitors run from the start. Otherwise they run only after the faults.
+    /// Whether the monitors run from the start. Otherwise they run only after the faults. Without them, a scenario would accept an
+    /// outage if its clients give up early.
     pub fn is_always_monitored(&self) -> bool {
-        let mut expected = self.schedule.expect.iter();
-        self.lasting.is_some() || expected.any(|it| it.that.includes(Duty::Ready))
+        let needs_them = |it: &Expectation| {
+            [Duty::Service, Duty::Ready]
+                .iter()
+                .any(|duty| it.that.includes(*duty))
+        };
+        self.lasting.is_some() || self.schedule.expect.iter().any(needs_them)
     }
 
     /// Lets the clients go on after the last fault, in a period with a healthy core.
@@ -120,21 +125,23 @@ impl Plan {
         self.schedule.faults.push(fault.at(at_ms));
     }
 
-    pub(super) fn wrong_expectations(&self) -> Option<&'static str> {
-        let (expect, nodes) = (&self.schedule.expect, 1..=self.cluster.nodes());
-        let is_late = |it: &Expectation| {
-            it.at_ms.saturating_add(it.within_ms) >= it.until_ms
-                || it.until_ms > self.schedule.run_ms
-        };
-        let mut excepted = expect.iter().flat_map(|it| &it.except);
-        if expect.iter().any(is_late) {
-            Some("an expectation needs at_ms + within_ms < until_ms <= schedule.run_ms")
-        } else if expect.iter().any(|it| it.that == Duty::NoGap) && self.lasting.is_none() {
-            Some("the expectation `no-gap` needs lasting.serve_ms")
-        } else if !expect.is_empty() && self.has_procedures() {
-            Some("expectations cannot be combined with `operate`")
-        } else if excepted.any(|it| matches!(it, Target::Member(it) if !nodes.contains(it))) {
-            Some("an expectation names a member that the cluster does not have")
+    pub(super) fn wrong_expectation(&self, it: &Expectation) -> Option<&'static str> {
+        let nodes = 1..=self.cluster.nodes();
+        let is_unknown = |it: &Target| matches!(it, Target::Member(it) if !nodes.contains(it));
+        if it.at_ms.saturating_add(it.within_ms) >= it.until_ms {
+            Some("needs an until_ms above at_ms + within_ms")
+        } else if it.until_ms > self.schedule.run_ms {
+            Some("lasts longer than the clients work; lower its until_ms, or raise schedule.run_ms")
+        } else if it.that == Duty::NoGap && self.lasting.is_none() {
+            Some(
+                "needs [lasting]; copy that section from `cargo sim plan --seed 1 --focus lasting`",
+            )
+        } else if it.that == Duty::Renewals && self.pace().renewal_ms == 0 {
+            Some("needs lasting.bulk.writers above 1")
+        } else if self.has_procedures() {
+            Some("cannot be combined with `operate`")
+        } else if it.except.iter().any(is_unknown) {
+            Some("names a member that the cluster does not have")
         } else {
             None
         }

@@ -1,7 +1,7 @@
 //! Scenarios that show when a leader is replaced, and when it is not. Their faults come one after the other. The other half
 //! of the focus is in [`connections`](super::connections).
 
-use super::{Duty, Fault, Plan, Span, Stream, Target};
+use super::{Duty, Fault, Plan, Span, Stream, Target, mix};
 
 /// Time in which a leader connects again after it was refused, and in which a restarted member catches
 /// up, in milliseconds.
@@ -30,9 +30,10 @@ impl Plan {
         for _ in 0..stream.between(1, 2) {
             self.add_harmless(stream);
         }
-        match stream.weighted(&[3, 1, 1]) {
+        match stream.weighted(&[3, 1, 1, 1]) {
             0 => self.add_fatal(stream),
             1 => self.add_slow_leader(stream),
+            2 => self.add_rolling_restart(stream),
             _ => self.add_hand_overs(stream),
         }
     }
@@ -43,7 +44,7 @@ impl Plan {
         let for_ms = stream.between(1_000, 8_000);
         let reset = |target, refused_ms| Fault::ForgeReset { target, refused_ms };
         let one_way = |from, to| Fault::OneWay { from, to, for_ms };
-        let (faults, is_unnoticed) = match stream.weighted(&[1, 2, 2, 1, 1, 2]) {
+        let (faults, is_unnoticed) = match stream.weighted(&[1, 2, 2, 1, 1, 1, 2]) {
             0 => (vec![reset(Target::Leader, 0)], false),
             1 => {
                 let fsync_us = Span(60_000, stream.between(60_000, 120_000));
@@ -59,6 +60,7 @@ impl Plan {
                 true,
             ),
             4 => (vec![Fault::StallFsync { target, for_ms }], true),
+            5 => (vec![mix::slow_fsync(stream, 0, target, for_ms)], true),
             _ => (vec![outage(stream, target, for_ms)], true),
         };
         // The follower may first have to give up a connection that hangs.
@@ -76,23 +78,28 @@ impl Plan {
         let (at_ms, target) = (self.schedule.run_ms, Target::Leader);
         let for_ms = self.pace().return_ms + JUDGED_MS;
         self.schedule.run_ms += for_ms;
-        let fault = match stream.weighted(&[2, 1, 3]) {
-            0 => Fault::Kill {
+        let fault = match stream.chance(40) {
+            true => Fault::Kill {
                 target,
                 down_ms: for_ms,
                 checked: true,
             },
-            1 => {
-                let others = Duty::Service.during(Span(at_ms, at_ms + for_ms));
-                self.expect(others.except([target]));
-                Fault::Restart {
-                    target,
-                    down_ms: for_ms,
-                }
-            }
-            _ => outage(stream, target, for_ms),
+            false => outage(stream, target, for_ms),
         };
         self.lose_leader(Duty::Service, fault, at_ms);
+    }
+
+    /// Stops each member in turn with SIGTERM. The others must serve all the time.
+    fn add_rolling_restart(&mut self, stream: &mut Stream) {
+        for target in (1..=self.cluster.members).map(Target::Member) {
+            let (at_ms, down_ms) = (self.schedule.run_ms, stream.magnitude(1, 3_000));
+            self.schedule.run_ms += down_ms + 2 * REJOIN_MS;
+            let during = Span(at_ms, self.schedule.run_ms);
+            self.expect(Duty::Service.during(during).except([target]));
+            self.schedule
+                .faults
+                .push(Fault::Restart { target, down_ms }.at(at_ms));
+        }
     }
 
     fn add_slow_leader(&mut self, stream: &mut Stream) {

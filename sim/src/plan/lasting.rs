@@ -1,7 +1,5 @@
 //! Plans whose faults stay for as long as clients work. The members have the default timings and limits.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -166,44 +164,63 @@ impl Plan {
                 (0..count).map(|_| stream.between(1, nodes)).collect()
             }
         };
-        for &number in &victims {
+        for number in victims {
             self.add_lasting_fault(stream, number);
         }
-        let sound = (1..=members).filter(|it| !victims.contains(it)).count();
-        if 2 * sound as u64 > members {
-            // A throttled link need not outrun the large puts.
-            self.expect_majority(kbit_per_s.map_or(0, |_| during_ms.max() + catch_up_ms));
-        }
+        // A throttled link need not outrun the large puts.
+        self.expect_majority(kbit_per_s.map_or(0, |_| during_ms.max() + catch_up_ms));
     }
 
+    /// If a majority of the voters is sound and connected, those voters must serve that have a link to every possible leader.
     /// A disk that hangs or fills may have its effect long after its fault has begun, so only some plans have a healthy core.
     fn expect_majority(&mut self, from_ms: u64) {
-        let run_ms = self.schedule.run_ms;
-        let faults = self
+        let (run_ms, members) = (self.schedule.run_ms, self.cluster.members);
+        let (mut broken, mut cuts, mut is_prompt) = (Vec::new(), Vec::new(), true);
+        for timed in self
             .schedule
             .faults
             .iter()
-            .filter(|it| it.over_ms() == run_ms);
-        let faults: Vec<&Fault> = faults.map(|it| &it.fault).collect();
-        let broken = faults
-            .iter()
-            .filter(|it| !matches!(it, Fault::Throttle { .. }));
-        let broken: BTreeSet<u64> = broken.flat_map(|it| it.named_members()).collect();
-        let is_prompt = faults.iter().all(|it| {
-            matches!(
-                it,
+            .filter(|it| it.over_ms() == run_ms)
+        {
+            match timed.fault {
+                Fault::Throttle { .. } => {}
+                Fault::OneWay { .. } => cuts.push(timed.fault.named_members()),
+                _ => broken.extend(timed.fault.named_members()),
+            }
+            is_prompt &= matches!(
+                timed.fault,
                 Fault::Crash { .. }
                     | Fault::StallFiles {
                         files: FileKind::Log,
                         ..
                     }
-            )
-        });
-        let except = || broken.iter().copied().map(Target::Member);
-        self.expect(Duty::NoGap.during(Span(from_ms, run_ms)).except(except()));
+            );
+        }
+        let are_linked = |one: u64, other: u64| !cuts.contains(&vec![one, other]);
+        let is_majority = |count: usize| 2 * count as u64 > members;
+        let is_sound = |one: u64, group: &[u64]| {
+            !broken.contains(&one) && group.iter().all(|it| are_linked(one, *it))
+        };
+        let mut groups = (0..1_u64 << members)
+            .map(|bits| Vec::from_iter((1..=members).filter(|it| bits >> (it - 1) & 1 == 1)));
+        if !groups
+            .any(|group| is_majority(group.len()) && group.iter().all(|it| is_sound(*it, &group)))
+        {
+            return;
+        }
+        let can_lead =
+            |one: &u64| is_majority((1..=members).filter(|it| are_linked(*one, *it)).count());
+        let leaders = Vec::from_iter((1..=members).filter(can_lead));
+        let others = (1..=self.cluster.nodes()).filter(|it| !is_sound(*it, &leaders));
+        let others = Vec::from_iter(others.map(Target::Member));
+        self.expect(
+            Duty::NoGap
+                .during(Span(from_ms, run_ms))
+                .except(others.clone()),
+        );
         if is_prompt {
             let core = Duty::Healthy.during(Span(ONSET_MS.max(), run_ms));
-            self.expect(core.except(except()).within(SERVE_MS - ONSET_MS.max()));
+            self.expect(core.except(others).within(SERVE_MS - ONSET_MS.max()));
         }
     }
 

@@ -46,7 +46,7 @@ impl Plan {
     pub(super) fn add_losses(&mut self) {
         let (stream, members) = (&mut self.stream("losses"), self.cluster.members);
         let most = minority(members);
-        if most == 0 || !stream.chance(35) {
+        if most == 0 || !stream.chance(60) {
             return;
         }
         let first = stream.between(0, members - 1);

@@ -309,11 +309,6 @@ impl Recorder {
         self.fault(Incident::Note(text.into()));
     }
 
-    /// Records an [`Incident::Harmless`].
-    pub fn harmless(&self, text: String) {
-        self.fault(Incident::Harmless(text));
-    }
-
     /// Notes that all faults are over, except those of members outside of the core.
     pub fn heal(&self) {
         self.inner().healed = true;

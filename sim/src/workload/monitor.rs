@@ -39,7 +39,7 @@ const PAGE_BYTES_MAX: usize = 4 << 10;
 const KEY: &str = "monitor";
 
 /// See [`Poll::watched`].
-type Watched = Mutex<Option<i64>>;
+type Watched = Mutex<Option<u64>>;
 
 /// Starts the clients. They run until their tasks are aborted, but only read after the other clients have stopped.
 pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) -> Vec<JoinHandle<()>> {
@@ -114,8 +114,8 @@ async fn call(mut session: Session) {
 }
 
 async fn keep_watching(library: &Client, watched: &Watched) {
-    let note = |revision: Option<i64>| *watched.lock().expect("lock is not poisoned") = revision;
-    loop {
+    let note = |number: Option<u64>| *watched.lock().expect("lock is not poisoned") = number;
+    for number in 1.. {
         let create = WatchCreateRequest {
             key: KEY.into(),
             ..WatchCreateRequest::default()
@@ -124,8 +124,7 @@ async fn keep_watching(library: &Client, watched: &Watched) {
             while let Ok(response) = stream.message().await
                 && !response.canceled
             {
-                let last = response.events.last().and_then(|it| it.kv.as_ref());
-                note(Some(last.map_or(0, |it| it.mod_revision)));
+                note(Some(number));
             }
         }
         note(None);
@@ -152,29 +151,28 @@ async fn poll(
                 last.map_or(0, |it| it.entry_index().get()),
             )
         });
-        if let Some((applied, last)) = indexes {
-            let (began, watched, disk_bytes) = (
-                Instant::now(),
-                *watched.lock().expect("lock is not poisoned"),
-                member.disk().used_bytes(),
-            );
-            let (is_ready, is_healthy) = join(
-                is_good(&channel, "/readyz", limit),
-                is_good(&channel, "/health?exclude=NOSPACE", limit),
-            )
-            .await;
-            let took_ms = began.elapsed().as_millis() as u64;
-            let poll = Poll {
-                took_ms,
-                is_ready,
-                is_healthy,
-                applied,
-                last,
-                watched,
-                disk_bytes,
-            };
-            recorder.told(number, Told::Polled(poll));
-        }
+        let (applied, last) = indexes.unwrap_or_default();
+        let (began, watched, disk_bytes) = (
+            Instant::now(),
+            *watched.lock().expect("lock is not poisoned"),
+            member.disk().used_bytes(),
+        );
+        let (is_ready, is_healthy) = join(
+            is_good(&channel, "/readyz", limit),
+            is_good(&channel, "/health?exclude=NOSPACE", limit),
+        )
+        .await;
+        let took_ms = began.elapsed().as_millis() as u64;
+        let poll = Poll {
+            took_ms,
+            is_ready,
+            is_healthy,
+            applied,
+            last,
+            watched,
+            disk_bytes,
+        };
+        recorder.told(number, Told::Polled(poll));
         sleep(INTERVAL).await;
     }
 }

@@ -43,7 +43,7 @@ text_form!(Incident(write, read) {
     BackupStoreFails = "the store of backups fails once",
     BackupsMisled = "the backups become doubtful",
     HashFlips { member } = "a bit flips in the running hash of n{}",
-    Harmless(text) = "harmless: {}",
+    WallClockJumps { member, by_ms } = "wall clock of n{} jumps by {} ms",
     DelayEnds(links) = "no delay {}",
     Delayed { delay_ms, links } = "{} ms delay {}",
     AlarmRaised { alarm, member } = "alarm {} of n{} is raised",
@@ -214,7 +214,7 @@ clock of n1 skips 40 ms
 the store of backups fails once
 the backups become doubtful
 a bit flips in the running hash of n1
-harmless: n1 is asked to defragment
+wall clock of n1 jumps by -5 ms
 n1 is asked to hand over to n2
 links of n1 carry 2000 kbit/s
 links of n1 are fast

@@ -60,7 +60,7 @@ pub(super) fn check_service(
             let end_ns = op.end.map_or(history.end_ns(), |it| it.0);
             let due_ns = op.invoke_ns.saturating_add(limit_ms.saturating_mul(MS));
             let what = match failure(op) {
-                _ if end_ns > due_ns => "was too slow".to_owned(),
+                _ if end_ns > due_ns => format!("was too slow for the limit of {limit_ms} ms"),
                 Some((_, why)) if why != reason::DEADLINE_EXCEEDED => format!("has failed: {why}"),
                 _ => continue,
             };
