@@ -89,7 +89,7 @@ impl Context {
             return Ok(self.certificate_author(caller));
         };
         let author = match &self.node.auth().tokens {
-            Tokens::Simple(tokens) => Box::pin(self.simple_author(tokens, token)).await,
+            Tokens::Simple(tokens) => Box::pin(self.simple_author(tokens, token)).await?,
             Tokens::Jwt(tokens) => tokens
                 .verify(token)
                 .map(|(name, auth_revision)| Author::User {
@@ -115,8 +115,17 @@ impl Context {
     /// Returns the user of a simple token. Simple tokens are always valid for the current auth
     /// revision. If this member may not have applied the login yet, waits until it has (corner case
     /// 128).
-    async fn simple_author(&self, tokens: &SimpleTokens, token: &str) -> Option<Author> {
-        let token = SimpleToken::parse(token)?;
+    ///
+    /// # Errors
+    /// Those of [`Node::read_barrier`]. A member that cannot know the token must not call it invalid.
+    async fn simple_author(
+        &self,
+        tokens: &SimpleTokens,
+        token: &str,
+    ) -> Result<Option<Author>, ApiError> {
+        let Some(token) = SimpleToken::parse(token) else {
+            return Ok(None);
+        };
         let applied_index = || self.node.with_state(|state| state.applied_index());
         probe!(TokenAwaited if applied_index() < token.index);
         // The index of a token from before a restore may never be reached. But a login that was
@@ -124,16 +133,15 @@ impl Context {
         tokio::select! {
             biased;
             () = self.node.applied(Index(token.index)) => {}
-            passed = self.node.read_barrier() => passed.ok()?,
+            passed = self.node.read_barrier() => passed?,
         }
         let user = tokens.user(token);
         probe!(TokenInvalid if user.is_none());
-        let name = user?.to_string();
         let auth_revision = self.node.with_state(|state| state.auth_revision());
-        Some(Author::User {
-            name,
+        Ok(user.map(|name| Author::User {
+            name: name.to_string(),
             auth_revision,
-        })
+        }))
     }
 
     /// Returns the caller if it has the permission. If this member's state denies it, checks again
