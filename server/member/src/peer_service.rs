@@ -379,6 +379,9 @@ impl peer_server::Peer for PeerService {
         // Any other caller is a member that forwards the request of a client, whose permission it has checked.
         let is_applicant = Claim::of(request.metadata()).member_id.is_none();
         let mut request = request.into_inner();
+        if is_applicant {
+            self.admission.hold_applicant(self.stage.node()?).await;
+        }
         if is_applicant && !self.trusts_applicants {
             applicants::check(self.stage.node()?, request.root_password.take()).await?;
         }

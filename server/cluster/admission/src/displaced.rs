@@ -39,6 +39,14 @@ impl Admission {
         if self.displaced.is_raised() {
             future::pending().await
         }
+        self.has_listened.raise();
+    }
+
+    /// Waits for the end of that time. A member that joined earlier would serve the empty store at once.
+    pub async fn hold_applicant(&self, node: &Node) {
+        if self.gives_way(node) {
+            self.has_listened.raised().await;
+        }
     }
 
     /// Ends the process when the member has to give way. It does not start again with this directory.

@@ -95,6 +95,8 @@ pub struct Admission {
     takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
     displaced: Signal,
+    /// Raised when this member has stopped listening for an earlier cluster.
+    has_listened: Signal,
 }
 
 /// A copy of what peers ask about the data directory, so that no answer waits for the disk. A peer takes silence for a
@@ -143,6 +145,7 @@ impl Admission {
             first_caller: OnceLock::new(),
             takes_part: Signal::new(),
             displaced: Signal::new(),
+            has_listened: Signal::new(),
         })
     }
 
