@@ -87,10 +87,12 @@ impl Plan {
     /// The time in which the core must be healthy after the last fault, in milliseconds.
     pub fn recovery_ms(&self) -> u64 {
         let (pace, mut lost) = (self.pace(), self.schedule.lost.iter());
-        let unnoticed_ms = match lost.any(|it| it.how == LossKind::StalledDisk) {
-            true => pace.stall_ms(),
-            false => REDIAL_MS,
-        };
+        // A broken leader whose heartbeats still arrive has to notice the fault itself.
+        let unnoticed_ms =
+            match lost.any(|it| ![LossKind::Down, LossKind::CutOff].contains(&it.how)) {
+                true => pace.stall_ms(),
+                false => REDIAL_MS,
+            };
         RECONNECT_MS.max(unnoticed_ms + pace.return_ms) + pace.start_ms
     }
 

@@ -177,11 +177,10 @@ impl Plan {
             get: 1,
             ..Weights::default()
         };
-        // Two leaders may take their throttling for a slow disk, and hand over.
+        // A leader may take its throttling for a slow disk at any time, and hand over.
         let later = Span(ONSET_MS.min(), self.schedule.run_ms);
         self.expect(Duty::NoGap.during(Span(0, self.schedule.run_ms)));
         self.expect(Duty::Service.during(later));
-        self.expect(Duty::NoElection.during(later));
     }
 
     /// One delete takes longer than a member may be stalled, but less than its request timeout.
