@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use http::Response;
 use http_body::Frame;
-use tonic::{Status, body::Body};
+use tonic::{Code, Status, body::Body};
 
 use super::steps::{Sending, Steps, trailers};
 
@@ -83,6 +83,11 @@ impl http_body::Body for Messages {
                     Some(Err(status)) => {
                         self.sending = None;
                         self.others = Body::empty();
+                        // Clients resume a stream only after this code.
+                        let status = match status.code() {
+                            Code::ResourceExhausted => Status::unavailable(status.message()),
+                            _ => status,
+                        };
                         return Poll::Ready(Some(trailers(&status)));
                     }
                     None => self.sending = None,

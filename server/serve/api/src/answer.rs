@@ -115,6 +115,8 @@ pub(super) struct Effort {
     memory: Option<Reservation>,
     /// Whether the request may have changed something, so that its client must not repeat it.
     is_write: bool,
+    /// Whether the response belongs to a watch. Clients never resume a watch that has ended for lack of memory.
+    is_watch: bool,
 }
 
 impl Effort {
@@ -128,19 +130,37 @@ impl Effort {
             return Ok(Self::default());
         }
         let keys = context.node.with_state(|state| state.live_keys());
-        Self::reserve(context, STEP_BYTES + KEY_BYTES * keys).await
+        Self::default()
+            .reserve(context, STEP_BYTES + KEY_BYTES * keys)
+            .await
+    }
+
+    /// Returns the effort for the events of a watch, which waits for memory instead of failing.
+    pub(super) fn of_watch() -> Self {
+        Self {
+            is_watch: true,
+            ..Self::default()
+        }
     }
 
     /// Reserves memory for a response that may take long.
     ///
     /// # Errors
     /// [`ApiError::NoMemory`].
-    pub(super) async fn reserve(context: &Context, bytes: usize) -> Result<Self, ApiError> {
-        let memory = Box::pin(context.node.reserve_memory(bytes as u64)).await;
-        Ok(Self {
-            memory: Some(memory.ok_or(ApiError::NoMemory)?),
-            is_write: false,
-        })
+    pub(super) async fn reserve(
+        mut self,
+        context: &Context,
+        bytes: usize,
+    ) -> Result<Self, ApiError> {
+        loop {
+            // Each attempt discards the responses that are not read, and waits for a while.
+            self.memory = Box::pin(context.node.reserve_memory(bytes as u64)).await;
+            match self.memory {
+                Some(_) => return Ok(self),
+                None if self.is_watch => {}
+                None => return Err(ApiError::NoMemory),
+            }
+        }
     }
 
     /// Runs `work` on another thread if the response may take long, and otherwise on this one.
@@ -239,7 +259,9 @@ pub(super) async fn steps(
     // The first reservation did not include the values that are read from value files, so a read or a watch reserves
     // again. A write skips this step, because it has been applied already and must not fail for lack of memory.
     if encoding.has_references() && !effort.is_write && effort.memory.take().is_some() {
-        effort = Effort::reserve(context, usize::try_from(needed).unwrap_or(usize::MAX)).await?;
+        effort = effort
+            .reserve(context, usize::try_from(needed).unwrap_or(usize::MAX))
+            .await?;
     }
     let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));
     reservation.adapt(needed, encoding.bytes());

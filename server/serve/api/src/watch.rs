@@ -293,7 +293,7 @@ async fn send_large(
 ) -> Result<(), ApiError> {
     let bytes = response.events.len() * size_of::<Event>() + packed.memory_bytes();
     let effort = match many {
-        true => Effort::reserve(context, bytes).await?,
+        true => Effort::of_watch().reserve(context, bytes).await?,
         false => Effort::default(),
     };
     let encode = move || Encoding::watch(response, packed, header);
