@@ -61,6 +61,12 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         rule: "dependencies are used",
+        path: "server/Cargo.toml",
+        what: "ppv-lite86",
+        reason: "it only selects features",
+    },
+    Exception {
+        rule: "dependencies are used",
         path: "server/base/tls/Cargo.toml",
         what: "rustls-webpki",
         reason: "its library is called webpki",
