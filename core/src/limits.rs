@@ -89,6 +89,9 @@ pub const WATCH_SHORT_SCAN_EVENTS_MAX: usize = 1_000;
 /// hundred microseconds of work.
 pub const WATCH_INLINE_EVENTS_MAX: usize = 2_000;
 
+/// See [`WatchLimits::copied_events_max`].
+const WATCH_COPIED_EVENTS_MAX: usize = 256;
+
 /// See [`WatchLimits::unpacked_events_max`].
 const WATCH_UNPACKED_FACTOR: usize = 4;
 
@@ -127,8 +130,14 @@ pub struct WatchLimits {
 }
 
 impl WatchLimits {
+    /// Maximum number of events of one revision that are copied for a watcher: 256 by default. A watcher with more
+    /// events shares them with the other watchers, as [`PackedEvents`](crate::watch::PackedEvents).
+    pub fn copied_events_max(&self) -> usize {
+        self.inline_events_max.min(WATCH_COPIED_EVENTS_MAX)
+    }
+
     /// Maximum number of events in a revision that are held in memory together, and shared by its watchers:
-    /// 8,000 by default. Watchers get those of larger revisions as [`PackedEvents`](crate::watch::PackedEvents).
+    /// 8,000 by default. Watchers read larger revisions from the state.
     pub fn unpacked_events_max(&self) -> usize {
         self.inline_events_max.saturating_mul(WATCH_UNPACKED_FACTOR)
     }

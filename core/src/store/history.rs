@@ -130,7 +130,7 @@ impl History {
 
     /// Iterates over the versions that one main revision has written.
     pub(crate) fn written_in(&self, main: i64) -> impl Iterator<Item = &Record> {
-        let versions = self.from(self.count_before(Revision { main, sub: 0 }));
+        let versions = self.from(self.position_of(main));
         versions.take_while(move |version| version.at().main == main)
     }
 
@@ -150,16 +150,18 @@ impl History {
     /// revision, the one before, unless it is a tombstone. Replicas may store more versions than
     /// that but must never return them.
     pub(crate) fn logical_start(&self, compact_revision: i64) -> usize {
-        let at_or_above = self.count_before(Revision {
-            main: compact_revision,
-            sub: 0,
-        });
+        let at_or_above = self.position_of(compact_revision);
         let changed_there =
             at_or_above < self.len() && self.get(at_or_above).at().main == compact_revision;
         match at_or_above.checked_sub(1) {
             Some(before) if !changed_there && !self.get(before).is_tombstone() => before,
             _ => at_or_above,
         }
+    }
+
+    /// Returns the position of the first version at or after main revision `main`, or [`Self::len`].
+    pub(crate) fn position_of(&self, main: i64) -> usize {
+        self.count_before(Revision { main, sub: 0 })
     }
 
     /// Returns the number of versions before `at`.

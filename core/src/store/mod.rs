@@ -8,6 +8,7 @@
 mod checksum;
 mod compact;
 mod compaction_hashes;
+mod events;
 mod hash;
 pub(crate) mod history;
 mod log;
@@ -33,11 +34,7 @@ use self::{
     stamps::Stamps,
     tree::{Histories, Tree},
 };
-use crate::{
-    error::Error,
-    kv::{Event, KeyRange},
-    probe,
-};
+use crate::{kv::KeyRange, probe};
 
 pub(crate) use self::log::FIRST_CHANGE;
 
@@ -46,9 +43,6 @@ pub(crate) const NEVER_COMPACTED: i64 = -1;
 
 /// The highest revision that a checkpoint or a raise may have. It leaves enough room that the revision cannot overflow.
 pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
-
-/// The events of a revision are counted only if there are more than this, because counting takes two searches.
-const UNCOUNTED_EVENTS_MAX: usize = 32;
 
 /// The key space at one revision, with its history since the compact revision.
 #[derive(Clone, Debug)]
@@ -201,50 +195,6 @@ impl Store {
         })
     }
 
-    /// Iterates over all changes since revision `from`, inclusive, oldest first, with one item for
-    /// each revision.
-    ///
-    /// The events of the compact revision are still available, including deletes (corner case 70).
-    /// The previous key-value pair is missing if it is compacted.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Compacted`] if `from` is below the compact revision.
-    pub(crate) fn events(
-        &self,
-        from: i64,
-    ) -> Result<impl Iterator<Item = (i64, Arc<[Event]>)> + use<'_>, Error> {
-        self.events_while_few(from, usize::MAX)
-    }
-
-    /// Like [`Self::events`], but ends at the first revision that has more than `events_max` events.
-    /// That revision is the last item, and is returned without its events.
-    pub(crate) fn events_while_few(
-        &self,
-        from: i64,
-        events_max: usize,
-    ) -> Result<impl Iterator<Item = (i64, Arc<[Event]>)> + use<'_>, Error> {
-        if from < self.compact_revision {
-            return Err(Error::Compacted);
-        }
-        let first = from.max(self.log.first()).max(self.compact_revision);
-        let (mut changes, mut has_ended) = (self.log.from(first).peekable(), false);
-        Ok(std::iter::from_fn(move || {
-            let main = changes.peek().filter(|_| !has_ended)?.at().main;
-            let mut events = Vec::new();
-            while let Some(record) = changes.next_if(|record| record.at().main == main) {
-                if events.len() == events_max.min(UNCOUNTED_EVENTS_MAX)
-                    && self.count_events(main, 1) > events_max
-                {
-                    has_ended = true;
-                    return Some((main, Arc::default()));
-                }
-                events.push(self.event(record));
-            }
-            Some((main, events.into()))
-        }))
-    }
-
     /// Iterates over the versions after a revision, which must not be below the compact revision.
     pub(crate) fn changes_after(&self, revision: i64) -> impl DoubleEndedIterator<Item = &Record> {
         self.log.from(revision + 1)
@@ -263,16 +213,6 @@ impl Store {
     /// See [`watch::History::events_in_whole_revisions`](crate::watch::History).
     pub(crate) fn count_events(&self, from: i64, events: usize) -> usize {
         self.log.count_in_whole_revisions(from, events)
-    }
-
-    /// Converts a logged change to an event.
-    fn event(&self, record: &Record) -> Event {
-        let main = record.at().main;
-        Event::of(record, || {
-            let readable = main > self.compact_revision;
-            let history = self.history(record.key()).filter(|_| readable)?;
-            history.at(main - 1)?.key_value()
-        })
     }
 
     /// Changes one key. `change` receives the current version, if the key exists, and returns the

@@ -92,7 +92,7 @@ impl Picked {
         copies.collect()
     }
 
-    fn positions(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn positions(&self) -> impl Iterator<Item = usize> {
         let (run, positions) = match self {
             Self::Run(run) => (run.clone(), [].as_slice()),
             Self::Positions(positions) => (0..0, &**positions),

@@ -1,14 +1,13 @@
 //! Lets watchers that are behind read their events from a view, outside the hub.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::sync::Arc;
 
 use super::{
     StreamId,
     batch::Replay,
     create::Spec,
-    outgoing::Outgoing,
+    outgoing::{Outgoing, Parts},
     packed::{PackedEvents, Packer},
-    response::WatchResponse,
     scan::Scan,
     watcher::WatcherId,
 };
@@ -57,7 +56,7 @@ pub struct CatchUp {
 pub(super) enum Work {
     /// Reads history in one pass for watchers of the stream that are about equally far behind.
     Scan(Vec<Lagging>),
-    /// Builds the next responses of the stream from very many events.
+    /// Divides very many events into the next responses of the stream.
     Respond {
         stream: StreamId,
         outgoing: Box<Outgoing>,
@@ -87,7 +86,7 @@ pub(super) enum Done {
     },
     Responded {
         stream: StreamId,
-        responses: VecDeque<WatchResponse>,
+        responses: Parts,
     },
 }
 
@@ -96,7 +95,7 @@ pub(super) enum Done {
 pub(super) enum Found {
     /// Events to send, if any. `next` is the first revision that is still missing.
     Events { replay: Replay, next: i64 },
-    /// Very many events of one revision: one response or its fragments, each with its size in bytes.
+    /// Many events of one revision: one response or its fragments, each with its size in bytes.
     Packed {
         revision: i64,
         parts: Vec<(PackedEvents, usize)>,
@@ -112,8 +111,8 @@ impl CatchUp {
         self.run_with(view, None)
     }
 
-    /// Like [`Self::run`], but packs the events of revisions that have
-    /// [very many](WatchLimits::unpacked_events_max), for [`super::Hub::poll_packed`].
+    /// Like [`Self::run`], but reads only the keys of quiet watchers, and packs the events of a revision
+    /// if a watcher gets [many](WatchLimits::copied_events_max), for [`super::Hub::poll_packed`].
     pub fn run_packing(self, view: &View) -> CaughtUp {
         self.run_with(view, Some(&view.store))
     }

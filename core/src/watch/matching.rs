@@ -25,6 +25,8 @@ pub struct Matching {
     by_key: Option<Vec<usize>>,
     /// The last watcher that [`Hub::collect_watchers`] has checked.
     last: Option<WatcherId>,
+    /// See [`WatchLimits::copied_events_max`](crate::limits::WatchLimits::copied_events_max).
+    copied_events_max: usize,
     named: Vec<(WatcherId, Arc<Spec>)>,
     matched: Vec<(WatcherId, Published, Picked)>,
 }
@@ -42,6 +44,7 @@ impl Matching {
             published: Published::new(revision, events),
             by_key,
             last: None,
+            copied_events_max: 0,
             named: Vec::new(),
             matched: Vec::new(),
         }
@@ -57,7 +60,7 @@ impl Matching {
                 continue;
             };
             // A watcher of few events should not keep the whole revision in memory.
-            let (published, picked) = match picked.len() < events.len() / 2 {
+            let (published, picked) = match picked.len() <= self.copied_events_max {
                 true => self.published.only(picked),
                 false => (self.published.clone(), picked),
             };
@@ -101,6 +104,7 @@ impl Hub {
     pub fn collect_watchers(&mut self, matching: &mut Matching, most: usize) -> bool {
         let revision = matching.published.revision;
         self.announced = revision;
+        matching.copied_events_max = self.limits.copied_events_max();
         let from = matching.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut looked_at = 0;
         for (id, watcher) in self.watchers.range((from, Bound::Unbounded)).take(most) {

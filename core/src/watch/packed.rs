@@ -1,24 +1,31 @@
-//! Events in a compact form, for revisions that delete very many keys.
+//! Many events of one revision, in a form that all its watchers share.
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, Weak},
 };
 
-use super::create::Spec;
+use super::{create::Spec, response::fragment_lengths};
 use crate::{
     kv::Event,
     store::{Store, record::Record},
 };
 
-/// The events of one response. They share their data with the state, and take 16 bytes each, whereas
-/// an [`Event`] takes more than 200. All watchers of a revision share these 16 bytes, too.
+/// The events of one response: a selection from a list that all watchers of a revision share.
 #[derive(Clone, Debug, Default)]
 pub struct PackedEvents {
-    /// Changes of one revision, in the order of their execution.
-    changes: Option<Arc<Vec<Packed>>>,
+    changes: Option<Changes>,
     /// Which of the changes the response has.
     runs: Vec<Run>,
+}
+
+/// Changes of one revision, in the order of their execution.
+#[derive(Clone, Debug)]
+enum Changes {
+    /// The events that were published, and the form in which the watcher receives them.
+    Published(Arc<[Event]>, Arc<Spec>),
+    /// Versions in the state. Each takes 16 bytes here, whereas an [`Event`] takes more than 200.
+    Stored(Arc<Vec<Packed>>),
 }
 
 #[derive(Debug)]
@@ -43,45 +50,20 @@ pub(super) struct Packer(Mutex<PackedRevisions>);
 type PackedRevisions = BTreeMap<(i64, bool), Weak<Vec<Packed>>>;
 
 impl Packer {
-    /// Returns the events of one revision that a watcher receives. If the watcher has at most `few_max` events,
-    /// only the keys in its range are visited. Otherwise all changes of the revision are packed, and shared.
-    pub(super) fn select(
-        &self,
-        store: &Store,
-        revision: i64,
-        spec: &Spec,
-        few_max: usize,
-    ) -> PackedEvents {
-        let shows_prev = spec.prev_kv && revision > store.compact_revision();
-        let is_wanted = |version: &Record| match version.is_tombstone() {
-            true => !spec.no_delete,
-            false => !spec.no_put,
-        };
-        let pack = |version: &Record| {
-            let history = shows_prev.then(|| store.history(version.key())).flatten();
-            Packed {
-                version: version.clone(),
-                prev: history.and_then(|it| it.live_at(revision - 1)).cloned(),
-            }
-        };
-        let versions = (store.histories(&spec.range)).flat_map(|it| it.written_in(revision));
-        let wanted = versions.filter(|version| is_wanted(version));
-        let mut few: Vec<&Record> = wanted.take(few_max.saturating_add(1)).collect();
-        let changes = if few.len() <= few_max {
-            few.sort_unstable_by_key(|version| version.at());
-            Arc::new(few.into_iter().map(pack).collect())
-        } else {
-            self.share((revision, shows_prev), || {
-                let mut changes = Vec::with_capacity(store.count_events(revision, 1));
-                changes.extend(store.changes_in(revision..revision + 1).map(pack));
-                changes
-            })
-        };
+    /// Returns the events of one revision that a watcher receives. All changes of the revision are packed, and shared.
+    pub(super) fn select(&self, store: &Store, revision: i64, spec: &Spec) -> PackedEvents {
+        let shows_prev = shows_prev(store, revision, spec);
+        let changes = self.share((revision, shows_prev), || {
+            let mut changes = Vec::with_capacity(store.count_events(revision, 1));
+            let versions = store.changes_in(revision..revision + 1);
+            changes.extend(versions.map(|version| Packed::of(store, version, shows_prev)));
+            changes
+        });
         let places = (0..changes.len()).filter(|place| {
             let version = &changes[*place].version;
-            is_wanted(version) && spec.range.contains(version.key())
+            is_admitted(version, spec) && spec.range.contains(version.key())
         });
-        PackedEvents::new(Some(changes.clone()), places)
+        PackedEvents::new(Some(Changes::Stored(changes.clone())), places)
     }
 
     /// Holds the lock during `pack`, so that watchers that wake together do not pack the same revision.
@@ -95,9 +77,62 @@ impl Packer {
     }
 }
 
+/// Returns the events of one revision that a watcher receives, unless there are more than `few_max`. Visits only keys
+/// in the watcher's range, so the size of the revision does not matter.
+pub(super) fn few_events(
+    store: &Store,
+    revision: i64,
+    spec: &Spec,
+    few_max: usize,
+) -> Option<Vec<Event>> {
+    let changed = store.histories(&spec.range).changed_since(revision);
+    let versions = changed.flat_map(|history| history.written_in(revision));
+    let wanted = versions.filter(|version| is_admitted(version, spec));
+    let mut few: Vec<&Record> = wanted.take(few_max.saturating_add(1)).collect();
+    few.sort_unstable_by_key(|version| version.at());
+    let event = |version| Packed::of(store, version, shows_prev(store, revision, spec)).event();
+    (few.len() <= few_max).then(|| few.into_iter().map(event).collect())
+}
+
+fn shows_prev(store: &Store, revision: i64, spec: &Spec) -> bool {
+    spec.prev_kv && revision > store.compact_revision()
+}
+
+/// Whether the watcher's filters accept the change.
+fn is_admitted(version: &Record, spec: &Spec) -> bool {
+    match version.is_tombstone() {
+        true => !spec.no_delete,
+        false => !spec.no_put,
+    }
+}
+
+impl Packed {
+    fn of(store: &Store, version: &Record, shows_prev: bool) -> Self {
+        let history = shows_prev.then(|| store.history(version.key())).flatten();
+        let prev = history.and_then(|it| it.live_at(version.at().main - 1));
+        Self {
+            version: version.clone(),
+            prev: prev.cloned(),
+        }
+    }
+
+    fn event(&self) -> Event {
+        Event::of(&self.version, || self.prev.as_ref()?.key_value())
+    }
+}
+
 impl PackedEvents {
+    /// Selects the published events at these places, which must ascend.
+    pub(super) fn published(
+        events: Arc<[Event]>,
+        spec: Arc<Spec>,
+        places: impl Iterator<Item = usize>,
+    ) -> Self {
+        Self::new(Some(Changes::Published(events, spec)), places)
+    }
+
     /// Selects the changes at these places, which must ascend.
-    fn new(changes: Option<Arc<Vec<Packed>>>, places: impl Iterator<Item = usize>) -> Self {
+    fn new(changes: Option<Changes>, places: impl Iterator<Item = usize>) -> Self {
         let mut runs: Vec<Run> = Vec::new();
         for (events, place) in (1..).zip(places) {
             runs.pop_if(|last| last.changes == place);
@@ -123,14 +158,17 @@ impl PackedEvents {
         Some(run.changes - (run.events - position))
     }
 
-    fn packed(&self, position: usize) -> Option<&Packed> {
-        self.changes.as_ref()?.get(self.place(position)?)
-    }
-
     /// Returns the event at a position.
     pub fn get(&self, position: usize) -> Option<Event> {
-        let Packed { version, prev } = self.packed(position)?;
-        Some(Event::of(version, || prev.as_ref()?.key_value()))
+        let place = self.place(position)?;
+        match self.changes.as_ref()? {
+            Changes::Published(events, spec) => Some(spec.copy(events.get(place)?)),
+            Changes::Stored(changes) => Some(changes.get(place)?.event()),
+        }
+    }
+
+    fn places(&self) -> impl Iterator<Item = usize> {
+        (0..).map_while(|position| self.place(position))
     }
 
     /// Iterates over the events in the order of their execution.
@@ -144,17 +182,30 @@ impl PackedEvents {
         self.runs.len() * size_of::<Run>()
     }
 
-    /// Memory in bytes that the events keep alive, with their keys and values.
+    /// Memory in bytes that events from the state keep alive, with their keys and values. Published events are
+    /// counted before they are packed, so they count as 0 here.
     pub(super) fn bytes(&self) -> usize {
-        let events = (0..).map_while(|position| self.packed(position));
+        let Some(Changes::Stored(changes)) = &self.changes else {
+            return 0;
+        };
+        let events = self.places().map(|place| &changes[place]);
         let versions = events.flat_map(|event| event.prev.iter().chain([&event.version]));
         let data = versions.map(|version| version.key().len() + version.value_bytes());
         self.len() * size_of::<Packed>() + data.sum::<usize>()
     }
 
-    /// Divides the events into parts of these lengths.
-    pub(super) fn split(&self, lengths: Vec<usize>) -> Vec<Self> {
-        let mut places = (0..).map_while(|position| self.place(position));
+    /// Divides the events into the fragments of a response, if the watcher has asked for fragments.
+    pub(super) fn fragments(
+        self,
+        spec: &Spec,
+        bytes_max: usize,
+        encoded_bytes: fn(&Event) -> usize,
+    ) -> Vec<Self> {
+        if !spec.fragment {
+            return vec![self];
+        }
+        let lengths = fragment_lengths(self.iter().map(|it| encoded_bytes(&it)), bytes_max);
+        let mut places = self.places();
         let part = |length| Self::new(self.changes.clone(), places.by_ref().take(length));
         lengths.into_iter().map(part).collect()
     }

@@ -38,8 +38,8 @@ impl Hub {
         }
     }
 
-    /// Like [`Self::poll`]. If [`CatchUp::run_packing`] has packed the events of a response, they are
-    /// returned beside the response instead of in it.
+    /// Like [`Self::poll`]. If the watcher gets many events of one revision, they are returned beside the
+    /// response instead of in it, so that all watchers share them.
     pub fn poll_packed(&mut self, stream: StreamId) -> (Poll, PackedEvents) {
         let mut packed = PackedEvents::default();
         (self.next_action(stream, &mut packed), packed)
@@ -49,7 +49,8 @@ impl Hub {
         let Some(on) = self.streams.get_mut(&stream) else {
             return Poll::Empty;
         };
-        if let Some(part) = on.parts.pop_front() {
+        if let Some((part, events)) = on.parts.pop_front() {
+            *packed = events;
             return Poll::Response(part);
         }
         if on.is_responding {
@@ -74,8 +75,8 @@ impl Hub {
             return Poll::CatchUp(self.catch_up(Work::Respond { stream, outgoing }));
         }
         let mut parts = outgoing.responses(&self.limits, self.encoded_bytes);
-        let first = parts.pop_front().expect("there is at least one response");
-        on.parts = parts;
+        let (first, events) = parts.pop_front().expect("there is at least one response");
+        (on.parts, *packed) = (parts, events);
         Poll::Response(first)
     }
 

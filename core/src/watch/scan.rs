@@ -6,8 +6,7 @@ use super::{
     batch::Replay,
     catch_up::{Found, History, Lagging},
     index::Index,
-    packed::Packer,
-    response::fragment_lengths,
+    packed::{Packer, few_events},
     watcher::WatcherId,
 };
 use crate::{kv::Event, limits::WatchLimits, probe, store::Store};
@@ -25,7 +24,7 @@ pub(super) struct Scan<'a> {
     bytes_taken: usize,
 }
 
-/// What it takes to pack the events of a very large revision.
+/// What it takes to pack the events of a large revision.
 pub(super) type Packing<'a> = (&'a Store, &'a Packer);
 
 struct Reader {
@@ -33,7 +32,7 @@ struct Reader {
     replay: Replay,
     /// The first revision that did not fit into the response.
     full_at: Option<i64>,
-    /// The result, if it consists of one revision with very many events.
+    /// The result, if it consists of one revision with many events.
     packed: Option<Found>,
 }
 
@@ -72,7 +71,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Reads `view`. With `packing`, which has the store of this view, very large revisions are packed.
+    /// Reads `view`. With `packing`, which has the store of this view, large revisions are packed.
     pub(super) fn run(
         mut self,
         view: &impl History,
@@ -95,10 +94,13 @@ impl<'a> Scan<'a> {
         if from > view.revision() {
             return from;
         }
-        let events_max = self.limits.unpacked_events_max();
+        let keys_max = self.limits.catch_up_events_max;
+        let limits = (keys_max, self.limits.unpacked_events_max());
         let history = match packing {
             Some((store, _)) => {
-                (store.events_while_few(from, events_max)).map(|it| Box::new(it) as _)
+                let ranges = self.readers.iter().map(|reader| &reader.lagging.spec.range);
+                let events = store.events_for(&ranges.collect::<Vec<_>>(), from, limits);
+                events.map(|it| Box::new(it) as _)
             }
             None => view.history(from),
         };
@@ -108,10 +110,10 @@ impl<'a> Scan<'a> {
             }
             if let Some(packing) = packing.filter(|_| events.is_empty()) {
                 (0..self.readers.len())
-                    .for_each(|place| self.take_packed(place, packing, revision));
+                    .for_each(|place| self.take_unlisted(place, packing, revision));
                 return revision + 1;
             }
-            self.take(revision, &events);
+            self.take(revision, &events, packing);
         }
         view.revision() + 1
     }
@@ -126,7 +128,7 @@ impl<'a> Scan<'a> {
         self.bytes_taken > 0 && self.bytes_taken >= self.limits.stream_bytes_max
     }
 
-    fn take(&mut self, revision: i64, events: &[Event]) {
+    fn take(&mut self, revision: i64, events: &[Event], packing: Option<Packing<'_>>) {
         self.events_read += events.len();
         for (watcher, picked) in self.index.matches(events) {
             let place = usize::try_from(watcher.0).expect("a place in a vector");
@@ -135,7 +137,10 @@ impl<'a> Scan<'a> {
             if reader.takes(revision)
                 && let Some(wanted) = picked.wanted(events, spec)
             {
-                self.add(place, revision, wanted.copy(events, spec));
+                match packing.filter(|_| wanted.len() > self.limits.copied_events_max()) {
+                    Some(packing) => self.pack(place, packing, revision),
+                    None => self.add(place, revision, wanted.copy(events, spec)),
+                }
             }
         }
     }
@@ -148,48 +153,51 @@ impl<'a> Scan<'a> {
             self.bytes_taken += reader.replay.bytes - bytes_before;
         } else {
             probe!(CatchUpInParts);
-            reader.full_at = Some(revision);
-            self.open -= 1;
+            self.close(place, revision);
         }
     }
 
-    /// Gives a reader its events of a very large revision. If they are many, they get a response of their own.
-    fn take_packed(&mut self, place: usize, (store, packer): Packing<'_>, revision: i64) {
-        let has_taken_enough = self.has_taken_enough();
-        let reader = &mut self.readers[place];
+    /// Gives a reader no events of `revision` or later ones.
+    fn close(&mut self, place: usize, revision: i64) {
+        self.readers[place].full_at = Some(revision);
+        self.open -= 1;
+    }
+
+    /// Gives a reader its events of a revision that is too large for a list of events.
+    fn take_unlisted(&mut self, place: usize, packing: Packing<'_>, revision: i64) {
+        let reader = &self.readers[place];
         if !reader.takes(revision) {
             return;
         }
-        if has_taken_enough {
-            reader.full_at = Some(revision);
-            return;
+        if self.has_taken_enough() {
+            return self.close(place, revision);
         }
-        let few_max = self.limits.inline_events_max;
-        let events = packer.select(store, revision, &reader.lagging.spec, few_max);
-        if events.is_empty() {
-            return;
+        let few_max = self.limits.copied_events_max();
+        match few_events(packing.0, revision, &reader.lagging.spec, few_max) {
+            Some(events) if events.is_empty() => {}
+            Some(events) => self.add(place, revision, events),
+            None => self.pack(place, packing, revision),
         }
-        if events.len() <= few_max {
-            return self.add(place, revision, events.iter().collect());
-        }
+    }
+
+    /// Gives a reader many events of one revision. They get a response of their own.
+    fn pack(&mut self, place: usize, (store, packer): Packing<'_>, revision: i64) {
+        let reader = &mut self.readers[place];
         if !reader.replay.events.is_empty() {
-            (reader.full_at, reader.replay.is_full) = (Some(revision), true);
-            return;
+            reader.replay.is_full = true;
+            return self.close(place, revision);
         }
         probe!(EventsPacked);
-        let lengths = match reader.lagging.spec.fragment {
-            true => {
-                let sizes = events.iter().map(|event| (self.encoded_bytes)(&event));
-                fragment_lengths(sizes, self.limits.fragment_bytes)
-            }
-            false => vec![events.len()],
-        };
-        let parts = events.split(lengths).into_iter().map(|part| {
+        let spec = &reader.lagging.spec;
+        let events = packer.select(store, revision, spec);
+        let parts = events.fragments(spec, self.limits.fragment_bytes, self.encoded_bytes);
+        let parts = parts.into_iter().map(|part| {
             let bytes = part.bytes();
             self.bytes_taken += bytes;
             (part, bytes)
         });
         let parts = parts.collect();
         reader.packed = Some(Found::Packed { revision, parts });
+        self.close(place, revision + 1);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::{
     batch::{Picked, Published, Replay},
+    outgoing::Parts,
     packed::PackedEvents,
     progress::Readiness,
     response::WatchResponse,
@@ -26,7 +27,7 @@ pub(super) struct Stream {
     next_id: i64,
     queue: VecDeque<Queued>,
     /// The remaining fragments of the last response.
-    pub(super) parts: VecDeque<WatchResponse>,
+    pub(super) parts: Parts,
     /// Whether the next response is being built outside the hub.
     pub(super) is_responding: bool,
     /// Watchers that may start to catch up: they are behind and have nothing queued. Those that
@@ -63,7 +64,7 @@ pub(super) enum Queued {
         events: Vec<Event>,
         bytes: usize,
     },
-    /// Events of one very large revision.
+    /// Many past events of one revision.
     Packed {
         to: Recipient,
         revision: i64,

@@ -135,3 +135,45 @@ fn watchers_of_a_packed_revision_get_the_events_of_their_ranges() {
     }
     assert!(kept.iter().any(|packed| packed.len() == KEYS));
 }
+
+#[test]
+fn watchers_share_the_events_of_a_large_revision_whether_they_are_live_or_behind() {
+    let mut state = filled();
+    let before = state.revision();
+    let mut hub = Hub::new(WatchLimits::default(), |_| 1, before);
+    let watch = |hub: &mut Hub, revision: i64| {
+        let request = CreateRequest {
+            range: KeyRange::with_prefix(b"p/"),
+            start_revision: before + 1,
+            progress_notify: false,
+            no_put: false,
+            no_delete: false,
+            prev_kv: true,
+            watch_id: 0,
+            fragment: false,
+        };
+        let stream = hub.open();
+        hub.create(stream, request, revision, -1);
+        stream
+    };
+    let live = watch(&mut hub, before);
+    let all = apply(&mut state, delete_all(false), usize::MAX).events;
+    hub.publish(state.revision(), &all);
+    // Pushes the delete out of the recent revisions.
+    hub.restored(state.revision() + 1);
+    let behind = watch(&mut hub, state.revision());
+    for stream in [live, behind] {
+        let mut shared: Vec<Event> = Vec::new();
+        for _ in 0..4 {
+            match hub.poll_packed(stream) {
+                (Poll::CatchUp(job), _) => hub.caught_up(job.run_packing(&state)),
+                (Poll::Response(response), packed) => {
+                    assert_eq!(response.events, [], "no event is copied");
+                    shared.extend(packed.iter());
+                }
+                (Poll::Empty, _) => break,
+            }
+        }
+        assert_eq!(shared[..], all[..]);
+    }
+}

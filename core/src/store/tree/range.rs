@@ -1,6 +1,6 @@
 //! Iterates over a range of the tree, and counts it.
 
-use std::{collections::VecDeque, slice};
+use std::{collections::VecDeque, iter, slice};
 
 use super::{History, Node, Tree};
 
@@ -73,12 +73,35 @@ impl Tree {
     }
 }
 
-impl Histories<'_> {
+impl<'a> Histories<'a> {
     /// Number of the remaining keys that exist at a main revision. Visits only subtrees that have
     /// changed since then.
     pub(crate) fn count_live(self, main: i64) -> usize {
         let parts = self.rest.into_iter().chain([Part::Histories(self.first)]);
         parts.map(|part| part.count_live(main)).sum()
+    }
+
+    /// Keeps the histories that have a version at or after a main revision. Visits only subtrees that
+    /// have one.
+    pub(crate) fn changed_since(mut self, main: i64) -> impl Iterator<Item = &'a History> {
+        let visited = iter::from_fn(move || self.next_in(|tree| tree.changed >= main));
+        visited.filter(move |history| history.newest().at().main >= main)
+    }
+
+    /// Returns the next history, and skips the subtrees that are not wanted.
+    fn next_in(&mut self, is_wanted: impl Fn(&Tree) -> bool) -> Option<&'a History> {
+        while self.first.len() == 0 {
+            match self.rest.pop_front()? {
+                Part::Histories(histories) => self.first = histories,
+                Part::Trees(mut trees) => {
+                    if let Some(tree) = trees.find(|tree| is_wanted(tree)) {
+                        self.rest.push_front(Part::Trees(trees));
+                        self.rest.push_front(tree.items());
+                    }
+                }
+            }
+        }
+        self.first.next()
     }
 }
 
@@ -99,18 +122,7 @@ impl<'a> Iterator for Histories<'a> {
     type Item = &'a History;
 
     fn next(&mut self) -> Option<&'a History> {
-        while self.first.len() == 0 {
-            match self.rest.pop_front()? {
-                Part::Histories(histories) => self.first = histories,
-                Part::Trees(mut trees) => {
-                    if let Some(tree) = trees.next() {
-                        self.rest.push_front(Part::Trees(trees));
-                        self.rest.push_front(tree.items());
-                    }
-                }
-            }
-        }
-        self.first.next()
+        self.next_in(|_| true)
     }
 }
 

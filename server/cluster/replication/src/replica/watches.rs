@@ -27,7 +27,7 @@ use quorate_runtime::{
     metrics::{Counter, Histogram},
     task::{self, JoinHandle},
 };
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use super::{
     Replica,
@@ -39,6 +39,10 @@ use super::{
 /// between, the lock is released.
 const WATCHERS_AT_A_TIME: usize = 10_000;
 
+/// Number of catch-ups that run on other threads at a time. After a restart, all clients resume at once, and
+/// their catch-ups must leave threads and processors for reads.
+const CATCH_UPS_AT_A_TIME: usize = 2;
+
 /// Data of a closed stream is dropped on another thread if it is larger than this, in bytes.
 const LEFTOVERS_BYTES_MAX: usize = 4 << 20;
 
@@ -49,6 +53,7 @@ const LAG_BUCKETS: u32 = 20;
 /// All watch streams of this member.
 pub struct Watches {
     inner: Mutex<Inner>,
+    catch_ups: Semaphore,
     /// Number of events that were sent.
     pub events_sent: Counter,
     /// Number of revisions between events and the newest one when the events were sent.
@@ -97,6 +102,7 @@ impl Watches {
                 readers: Readers::default(),
                 closed: false,
             }),
+            catch_ups: Semaphore::new(CATCH_UPS_AT_A_TIME),
             events_sent: Counter::new(),
             lag_revisions: Histogram::doubling_numbers(1, LAG_BUCKETS),
         }
@@ -318,7 +324,7 @@ impl WatchStream {
         Some(response)
     }
 
-    /// Like [`Self::next`], but returns the events of a very large revision beside their response.
+    /// Like [`Self::next`], but returns many events of one revision beside their response.
     pub async fn next_packed(&self) -> Option<(WatchResponse, PackedEvents)> {
         loop {
             if let Some(result) = self.finished_catch_up().await {
@@ -341,6 +347,7 @@ impl WatchStream {
                     else {
                         let replica = self.replica.clone();
                         *self.catching_up() = Some(task::spawn(async move {
+                            let _turn = replica.watches.catch_ups.acquire().await;
                             let view = replica.view().await;
                             task::run_blocking(move || job.run_packing(&view)).await
                         }));
