@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// A query about instances.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogQuery {
     pub(crate) shape: Shape,
     pub(crate) selection: Selection,

@@ -65,7 +65,7 @@ pub(crate) enum Status {
 }
 
 /// The instances that fulfil all given conditions. Letter case does not matter.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Selection {
     /// In lower case.
     pub(crate) service: Option<String>,
@@ -127,6 +127,13 @@ impl Registry {
             }
         }
         Some(name)
+    }
+
+    /// Returns the node of the instance that a key has now, in lower case.
+    pub(crate) fn node_of(&self, key: &[u8]) -> Option<String> {
+        let name = self.prefix.split(key).ok()?.service;
+        let service = self.services.get(&name.as_str().to_ascii_lowercase())?;
+        Some(service.current.get(key)?.node.to_ascii_lowercase())
     }
 
     fn forget_oldest(&mut self) -> Option<()> {

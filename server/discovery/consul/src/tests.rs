@@ -97,9 +97,9 @@ impl Changed {
         let (key, revision) = (event.key(), event.mod_revision());
         match (event, key.starts_with(b"k/")) {
             (Event::Put { kv, .. }, false) => {
-                self.services.extend(registry.put(kv, Some(&kv.value)))
+                self.note(registry, key, |it| it.put(kv, Some(&kv.value)))
             }
-            (_, false) => self.services.extend(registry.delete(key, revision)),
+            (_, false) => self.note(registry, key, |it| it.delete(key, revision)),
             (Event::Put { .. }, true) => drop(self.keys.insert(key.slice(2..))),
             (_, true) => {
                 deletions.add(&key[2..], revision);
@@ -168,6 +168,15 @@ fn the_index_is_the_revision_of_the_last_change_of_the_result() {
             }
         }
     }
+}
+
+#[test]
+fn a_query_about_a_node_is_woken_only_by_its_own_instances() {
+    let (mut member, subject) = (Member::new(), query("/v1/health/node/X").subject());
+    let mut register = |value| member.write("s/web/1", Some(value)).concerns(&subject);
+    let (here, elsewhere) = (r#"{"Addr":"x:1"}"#, r#"{"Addr":"y:1"}"#);
+    let woken = [elsewhere, here, elsewhere, elsewhere].map(&mut register);
+    assert_eq!(woken, [false, true, true, false]);
 }
 
 #[test]

@@ -65,6 +65,14 @@ impl Rights {
         }
     }
 
+    /// Differs between two rights of a server, unless they allow the same keys.
+    pub(super) fn version(&self) -> Option<u64> {
+        match self {
+            Self::All => None,
+            Self::OfUser(view, _) => Some(view.auth_revision()),
+        }
+    }
+
     pub(super) fn allow(&self, key: &[u8]) -> bool {
         match self {
             Self::All => true,

@@ -17,7 +17,7 @@ use quorate_runtime::{Changes, clock};
 use quorate_storage::Unreadable;
 use tokio::sync::Notify;
 
-use super::waiters::Waiters;
+use super::{answers::Answers, waiters::Waiters};
 use crate::keys::{self, RETRY_PAUSE};
 
 /// The mirror begins up to this many revisions in the past, so that a restart keeps the indexes of recent changes.
@@ -43,8 +43,9 @@ pub(super) struct Mirror {
 
 pub(super) struct Mirrored {
     pub(super) registry: Registry,
+    pub(super) answers: Answers,
     pub(super) deletions: Deletions,
-    /// Both have all changes up to this revision, and maybe later ones.
+    /// All have all changes up to this revision, and maybe later ones.
     revision: i64,
 }
 
@@ -68,12 +69,12 @@ impl Mirror {
     pub(super) async fn at<T>(
         &self,
         revision: i64,
-        read: impl FnOnce(&Mirrored) -> T,
+        read: impl FnOnce(&mut Mirrored) -> T,
     ) -> Result<T, Refusal> {
         let deadline = clock::now() + LAG_MAX;
         while clock::now() < deadline {
             let advanced = self.advanced.next();
-            match &*self.copy() {
+            match &mut *self.copy() {
                 Some(copy) if copy.revision >= revision => return Ok(read(copy)),
                 Some(_) => self.wanted.notify_one(),
                 None => break,
@@ -146,6 +147,7 @@ impl Mirror {
         }
         Ok(Mirrored {
             registry,
+            answers: Answers::default(),
             deletions: Deletions::new(revision),
             revision,
         })
@@ -171,11 +173,14 @@ impl Mirror {
                     }
                     changed.keys.insert(key);
                 }
-                _ => changed.services.extend(match event {
-                    Event::Put { kv, .. } => copy.registry.put(kv, keys::value(kv).ok()),
-                    Event::Delete { key, .. } => copy.registry.delete(key, event.mod_revision()),
+                _ => changed.note(&mut copy.registry, event.key(), |registry| match event {
+                    Event::Put { kv, .. } => registry.put(kv, keys::value(kv).ok()),
+                    Event::Delete { key, .. } => registry.delete(key, event.mod_revision()),
                 }),
             }
+        }
+        if !changed.services.is_empty() {
+            copy.answers.forget();
         }
         if !response.events.is_empty() {
             self.waiters.wake(&changed);

@@ -2,6 +2,7 @@
 //!
 //! `mirror` follows the keys, `reading` decides when a query is answered, and `response` turns the answer into HTTP.
 
+mod answers;
 mod mirror;
 mod reading;
 mod response;

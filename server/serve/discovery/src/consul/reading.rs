@@ -4,12 +4,12 @@
 //! if the member has forgotten that change. So a reader with this index or a greater one has the result, whichever member
 //! it has asked before. While it waits, the index may grow for that reason alone, so the results are compared instead.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use quorate_consul::{Answer, Demand, Listing, Query, Refusal};
+use quorate_consul::{Demand, Listing, Query, Refusal};
 use quorate_runtime::clock;
 
-use super::ConsulServer;
+use super::{ConsulServer, answers::Shared};
 
 /// How long a query waits whose index the cluster has not reached, as after a restore. Its result may be outdated. But
 /// without a pause, a reader that keeps its index would ask all the time.
@@ -22,7 +22,7 @@ pub(super) struct Found {
 }
 
 pub(super) enum Content {
-    Catalog(Answer),
+    Catalog(Arc<Shared>),
     Keys(Listing),
 }
 
@@ -101,10 +101,11 @@ impl ConsulServer {
             Query::Catalog(query) => {
                 let answer = self.mirror.at(self.revision(), |copy| {
                     let rights = self.rights(&self.config.services)?;
-                    Ok(copy.registry.answer(query, &|key| rights.allow(key)))
+                    let compute = || copy.registry.answer(query, &|key| rights.allow(key));
+                    Ok(copy.answers.get(query, rights.version(), compute))
                 });
-                let answer = answer.await??;
-                (answer.index, Content::Catalog(answer))
+                let shared = answer.await??;
+                (shared.answer.index, Content::Catalog(shared))
             }
             Query::Keys(query) => {
                 let prefix = self.config.keys.as_ref().ok_or(Refusal::NoKeys)?;
@@ -128,7 +129,7 @@ impl ConsulServer {
 impl Content {
     fn digest(&self) -> u64 {
         match self {
-            Self::Catalog(answer) => quorate_consul::digest(&(&answer.body, answer.hidden)),
+            Self::Catalog(shared) => shared.digest,
             Self::Keys(listing) => listing.digest(),
         }
     }

@@ -47,7 +47,7 @@ pub(super) fn refusal(refusal: &Refusal) -> Response {
 impl ConsulServer {
     pub(super) async fn send(&self, found: Found, is_pretty: bool) -> Result<Response, Refusal> {
         let (page, reservation) = match found.content {
-            Content::Catalog(answer) => (Page::Json(answer.body), None),
+            Content::Catalog(shared) => (Page::Json(shared.answer.body.clone()), None),
             Content::Keys(mut listing) => {
                 let reservation = self.reserve(listing.memory_bytes())?;
                 for kv in listing.values() {
