@@ -101,6 +101,7 @@ impl Proposer {
             clock::sleep(OVERDUE_TICK).await;
             let now = clock::now();
             self.replica.proposals.end_overdue(now);
+            self.turns.note_sync(self.consensus.sync_time());
             let obstacle = self.obstacle();
             for attempt in self.turns.tick(now, |it| obstacle(it).is_some()) {
                 attempt.unless(&obstacle);

@@ -301,6 +301,7 @@ impl Machine {
             is_cut_off: self.leader_port.is_cut_off,
             stalls: self.stalls.get(),
             disk_slowness: self.disks.slowness(cx),
+            sync: self.disks.own_sync.max(cx.majority_sync),
             priority: cx.options.priority,
             followers: followers.collect(),
             successor: hand_over::choose(cx, &[Reason::Leaving], &Links::new()).map(|it| it.to),

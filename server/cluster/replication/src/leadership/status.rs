@@ -1,6 +1,9 @@
 //! The status that health checks and changes of the members read.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use quorate_ids::{MemberId, Term};
 use quorate_runtime::clock::Instant;
@@ -34,6 +37,8 @@ pub struct LeadershipStatus {
     /// How long entries have made no progress.
     pub stalls: Stalls,
     pub(crate) disk_slowness: Option<DiskTrouble>,
+    /// The latest sync time of this member or of a majority, whichever is longer.
+    pub(crate) sync: Duration,
     /// `--leader-priority`.
     pub priority: u32,
     /// What this member knows about the others as their leader.

@@ -184,6 +184,11 @@ impl Consensus {
         )
     }
 
+    /// How long this member or a majority needs for a sync of the log, whichever is slower.
+    pub fn sync_time(&self) -> Duration {
+        self.leaders.status().sync
+    }
+
     /// Appends a proposal to the log if this member leads in `term`. There is no notification of
     /// success; the entry is applied like any other. `refused` is called if the entry will not, or
     /// may not, be committed.

@@ -20,6 +20,7 @@
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `network`, `service`, `convert`: client and server of the peer protocol, and its messages.
+//! * `merging`: lets one sync cover all append requests that wait at a follower.
 //! * `traffic`: traces these messages.
 //! * `state`: Raft's current state, for tests. [`stored`]: the vote and the log, without Raft.
 
@@ -38,6 +39,7 @@ mod founding;
 mod leaders;
 mod log_store;
 mod members;
+mod merging;
 mod network;
 mod probes;
 mod progress;

@@ -21,6 +21,7 @@ use super::{
     applier::Raft,
     convert,
     divergence::Verdict,
+    merging::Merger,
     network::Network,
     snapshot::receive::{self, Receiver},
     workarounds,
@@ -54,11 +55,12 @@ impl RaftService {
         &self,
         requests: impl Stream<Item = Result<peer::AppendRequest, Status>> + Unpin + Send + 'static,
     ) -> BoxStream<'static, Result<peer::AppendResponse, Status>> {
-        let higher_vote = Arc::new(OnceLock::new());
+        let (higher_vote, merger) = (Arc::new(OnceLock::new()), Merger::default());
+        let requests = merger.merge(requests);
         let parts = (requests, self.clone(), higher_vote.clone(), None);
         let requests = stream::unfold(parts, |parts| async move {
             let (mut requests, service, higher_vote, open) = parts;
-            let request = requests.next().await?.ok()?;
+            let request = requests.next().await?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
             let network = &service.network;
             let mut applied = Index(0);
@@ -115,7 +117,7 @@ impl RaftService {
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
             })
         };
-        Box::pin(answers.map(to_wire))
+        merger.split(answers.map(to_wire))
     }
 
     /// Handles a request for this member's vote.

@@ -5,7 +5,8 @@
 //! megabytes would delay it until the lease has ended. Writes that wait for their turn delay nobody.
 //!
 //! Each applied write shows how long the bytes before it took. If that was longer than the shortest write plus
-//! a *queue time*, the limit shrinks in proportion. Otherwise it may grow in the same way.
+//! a *queue time*, the limit shrinks in proportion. Otherwise it may grow in the same way. The time of syncs does not count
+//! as a queue, because fewer bytes make no sync faster.
 //!
 //! All members fill the same links, and none knows the limits of the others. With equal queue times, the leader would
 //! take most of the bandwidth, because its writes have the shortest way. The writes of a follower would then wait until
@@ -19,6 +20,13 @@ const QUEUE_TIME: Duration = Duration::from_millis(400);
 /// The queue time grows by the wait of a write divided by this, up to a maximum.
 const WAIT_DIVISOR: u32 = 5;
 const QUEUE_TIME_MAX: Duration = Duration::from_millis(1_100);
+
+/// A write may wait for the sync that is running, and then for its own.
+const SYNCS_PER_WRITE: u32 = 2;
+
+/// Longer syncs count as this long. A disk with little bandwidth needs longer for more bytes, so the limit would otherwise
+/// grow with the time that it causes.
+const SYNC_MAX: Duration = Duration::from_secs(1);
 
 /// Less than half of the usual time limit of a request.
 const URGENT_WAIT: Duration = Duration::from_secs(3);
@@ -41,6 +49,8 @@ pub(super) struct Drain {
     pub(super) latest: Duration,
     /// For how long the write that began last had waited for its turn.
     pub(super) waited: Duration,
+    /// How long the syncs take on which a write of this member depends.
+    pub(super) sync: Duration,
 }
 
 impl Default for Drain {
@@ -50,6 +60,7 @@ impl Default for Drain {
             shortest: INITIAL_SHORTEST,
             latest: Duration::ZERO,
             waited: Duration::ZERO,
+            sync: Duration::ZERO,
         }
     }
 }
@@ -75,7 +86,8 @@ impl Drain {
             self.shortest = time;
         }
         (self.shortest, self.latest) = (self.shortest.min(time), time);
-        let target = self.shortest + QUEUE_TIME_MAX.min(QUEUE_TIME + self.waited / WAIT_DIVISOR);
+        let queue = QUEUE_TIME_MAX.min(QUEUE_TIME + self.waited / WAIT_DIVISOR);
+        let target = self.shortest + SYNCS_PER_WRITE * self.sync.min(SYNC_MAX) + queue;
         let fitting = u128::from(bytes) * target.as_micros() / time.as_micros().max(1);
         let fitting = u64::try_from(fitting).unwrap_or(u64::MAX);
         self.limit_bytes = match time > target {
@@ -119,6 +131,16 @@ mod tests {
             let (_, time) = saturate(&mut drain, 1, 1_000_000);
             assert!(expected_ms.contains(&time.as_millis()), "{time:?}");
         }
+    }
+
+    #[test]
+    fn slow_syncs_are_not_taken_for_a_slow_link() {
+        let mut drain = Drain::default();
+        drain.measured(100, true, Duration::from_millis(1));
+        drain.sync = Duration::from_millis(500);
+        assert_eq!(saturate(&mut drain, 1_000, 100_000_000).0, 10 << 20);
+        let (_, time) = saturate(&mut drain, 1_000, 1_000_000);
+        assert!((1_350..1_450).contains(&time.as_millis()), "{time:?}");
     }
 
     #[test]

@@ -198,6 +198,11 @@ impl<T> Turns<T> {
         over.into_iter().map(|(_, item)| item).collect()
     }
 
+    /// Tells how long the syncs take on which a write depends.
+    pub(super) fn note_sync(&self, sync: Duration) {
+        self.inner().window.note_sync(sync);
+    }
+
     /// Number of writes that wait for a turn.
     pub(super) fn waiting(&self) -> usize {
         self.inner().waiting.len()

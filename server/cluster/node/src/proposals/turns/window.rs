@@ -81,6 +81,11 @@ impl Window {
         self.drain.waited = waited;
     }
 
+    /// Tells how long syncs take.
+    pub(super) fn note_sync(&mut self, sync: Duration) {
+        self.drain.sync = sync;
+    }
+
     pub(super) fn take(&mut self, cost: u64, now: Instant) -> Share {
         if self.used == 0 {
             self.stalled_since = None;
