@@ -4,7 +4,8 @@ use std::{io::Read as _, time::Duration};
 
 use flate2::read::GzDecoder;
 use quorate_proto::etcdserverpb::{
-    CompactionRequest, DefragmentRequest, RangeRequest, SnapshotRequest, TxnRequest,
+    CompactionRequest, DefragmentRequest, MemberRemoveRequest, RangeRequest, SnapshotRequest,
+    TxnRequest,
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -65,6 +66,29 @@ fn each_member_shows_its_connections_also_between_followers() {
         cluster.members[follower].start();
         cluster.members[follower].serves().await;
         all_have(&cluster, 2.0).await;
+    });
+}
+
+#[test]
+fn the_series_of_a_removed_member_disappear() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let leader = cluster.leader().await;
+        let client = cluster.members[leader].client().clone();
+        let follower = &mut cluster.members[(leader + 1) % 3];
+        let id = follower.id().await;
+        let series = async || {
+            let (_, page) = client.http_get("/metrics").await;
+            page.matches(&format!("To=\"{id:x}\"")).count()
+        };
+        assert!(series().await > 0);
+        let remove = async || client.call(MemberRemoveRequest { id }).await;
+        eventually("the follower is removed", LIMIT, remove).await;
+        follower.ends(LIMIT).await;
+        eventually("its series are gone", LIMIT, async || {
+            series().await.equal_to(0)
+        })
+        .await;
     });
 }
 

@@ -226,6 +226,7 @@ impl Peers {
         clients.retain(|id, _| members.get(id.get()).is_some());
         self.announced()
             .retain(|id, _| !members.is_removed(id.get()));
+        self.metrics.forget_removed(members);
         for member in members.iter() {
             let id = MemberId(member.id);
             let known = clients.get(&id);

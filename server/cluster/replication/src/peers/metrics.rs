@@ -7,6 +7,7 @@ use std::{
 };
 
 use prost::Message;
+use quorate_core::members::Members;
 use quorate_ids::MemberId;
 use quorate_runtime::{
     clock::{self, Instant},
@@ -95,6 +96,11 @@ impl PeersMetrics {
     /// Returns the metrics of all peers with which this member had contact, by their ids.
     pub fn all(&self) -> BTreeMap<MemberId, Arc<PeerMetrics>> {
         self.lock().clone()
+    }
+
+    /// Drops the metrics of removed members, which would otherwise stay on the page until a restart.
+    pub(super) fn forget_removed(&self, members: &Members) {
+        self.lock().retain(|id, _| !members.is_removed(id.get()));
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<MemberId, Arc<PeerMetrics>>> {
