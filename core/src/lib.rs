@@ -33,6 +33,7 @@ pub mod quota;
 pub mod raise;
 pub mod request;
 pub mod response;
+mod response_size;
 pub mod selection;
 pub mod stamp;
 mod store;

@@ -36,9 +36,7 @@ impl Store {
         } else {
             now
         };
-        let limit = usize::try_from(request.limit)
-            .ok()
-            .filter(|&limit| limit > 0);
+        let limit = limit(request);
         let (take, order) = plan(request, limit);
         let (mut records, count) = self.scan(&request.range, at, take);
 
@@ -59,6 +57,19 @@ impl Store {
             records,
             keys_only: request.keys_only,
         })
+    }
+
+    /// See [`crate::View::selected_keys`].
+    pub(crate) fn selected_keys(&self, request: &RangeRequest) -> usize {
+        match plan(request, limit(request)).0 {
+            Take::Nothing => 0,
+            Take::First(max) | Take::Last(max) => max.min(self.count_live(&request.range)),
+        }
+    }
+
+    /// Number of the keys of a range that exist now, in O(log n).
+    pub(crate) fn count_live(&self, range: &KeyRange) -> usize {
+        self.histories(range).count_live(i64::MAX)
     }
 
     /// Reads the first keys of a range, up to the limits of the request.
@@ -137,6 +148,11 @@ fn shared<'a>(mut records: impl Iterator<Item = &'a Record>) -> Vec<Record> {
             return found;
         }
     }
+}
+
+/// Returns the most keys that the response may have.
+fn limit(request: &RangeRequest) -> Option<usize> {
+    usize::try_from(request.limit).ok().filter(|&it| it > 0)
 }
 
 /// Returns which keys to read and how to sort them afterwards.

@@ -120,3 +120,22 @@ fn what_cannot_be_read_is_refused() {
     assert_eq!(read(state.revision() + 1), Some(Error::FutureRevision));
     assert_eq!(read(4), None);
 }
+
+#[test]
+fn a_read_holds_the_keys_of_its_page_unless_it_has_a_filter() {
+    let all = RangeRequest::new(KeyRange::From("b".into()));
+    let mut request = RangeRequest {
+        limit: 1,
+        ..all.clone()
+    };
+    assert_eq!(state().selected_keys(&all), 3);
+    assert_eq!(
+        state().selected_keys(&request),
+        2,
+        "one more key shows that there are more"
+    );
+    request.filter.min_mod = 9;
+    assert_eq!(state().selected_keys(&request), 3);
+    request.count_only = true;
+    assert_eq!(state().selected_keys(&request), 0);
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_proto::etcdserverpb::{DefragmentRequest, LeaseRevokeRequest, RangeRequest};
 use tonic::Code;
 
@@ -134,5 +135,31 @@ fn a_member_frees_its_keys_for_a_snapshot_that_does_not_fit_beside_them() {
         eventually("the snapshot is installed", LIMIT, has_all).await;
         assert!(cluster.members[away].log().contains(RELEASED));
         assert_eq!(own.local("k/later").await.expect("get")[0].value, large);
+    });
+}
+
+#[test]
+fn large_puts_beyond_the_memory_are_refused_before_they_are_executed() {
+    const PUTS: usize = 100;
+    run(async |directory| {
+        let flags = [FAST_ALONE, &[MEMORY_LIMIT]].concat();
+        let cluster = Cluster::start(&directory, 1, &flags).await;
+        let client = cluster.members[0].client().with_timeout(LIMIT);
+        let value = "v".repeat(1_000_000);
+        let put = async |number| client.put(&format!("k/{number}"), &value).await;
+        let results = join_all((0..PUTS).map(put)).await;
+        let refusals: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+        for refusal in &refusals {
+            assert_eq!(refusal.code(), Code::ResourceExhausted, "{refusal}");
+            assert!(
+                refusal.message().contains("no memory for the request"),
+                "{refusal}"
+            );
+        }
+        assert!((1..PUTS).contains(&refusals.len()), "{}", refusals.len());
+        assert_eq!(count_keys(&client).await as usize, PUTS - refusals.len());
+        for result in join_all((0..10).map(put)).await {
+            result.expect("the memory is free again");
+        }
     });
 }

@@ -3,6 +3,7 @@
 use std::{
     error::Error,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -15,6 +16,7 @@ use tonic::{Status, body::Body};
 use super::{
     calls::{Call, Messages},
     grpc_status,
+    request_memory::Share,
 };
 
 /// The body of a request.
@@ -22,6 +24,7 @@ use super::{
 pub struct RequestBody {
     source: Source,
     pub(super) messages: Option<Messages>,
+    pub(super) memory: Option<Arc<Share>>,
 }
 
 #[derive(Debug)]
@@ -38,6 +41,7 @@ impl RequestBody {
         Self {
             source: Source::Local(body),
             messages: None,
+            memory: None,
         }
     }
 
@@ -45,6 +49,7 @@ impl RequestBody {
         Self {
             source: Source::Received(body),
             messages: None,
+            memory: None,
         }
     }
 }
@@ -61,10 +66,15 @@ impl http_body::Body for RequestBody {
             Source::Received(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             Source::Local(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
         };
-        if let (Poll::Ready(Some(Ok(frame))), Some(messages)) = (&polled, &mut self.messages)
+        if let Poll::Ready(Some(Ok(frame))) = &polled
             && let Some(data) = frame.data_ref()
         {
-            messages.received(data);
+            if let Some(messages) = &mut self.messages {
+                messages.received(data);
+            }
+            if let Some(memory) = &self.memory {
+                memory.add(data.len() as u64)?;
+            }
         }
         polled
     }

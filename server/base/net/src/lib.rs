@@ -42,6 +42,7 @@ mod pings;
 mod real;
 mod refusals;
 #[cfg(feature = "server")]
+mod request_memory;
 mod security;
 #[cfg(madsim)]
 mod send_buffer;
@@ -77,6 +78,7 @@ pub use observer::{CallObserver, EndedCall};
 #[cfg(not(madsim))]
 use real as net;
 #[cfg(feature = "server")]
+pub use request_memory::RequestMemory;
 pub use security::Security;
 #[cfg(feature = "server")]
 pub use serve::{Disconnect, PortSignals, ServeOptions, serve};

@@ -25,6 +25,7 @@ use super::{
     calls::CallMetrics,
     deadline, grpc_status,
     observer::{CallObserver, ObservedCall, Observers},
+    request_memory::RequestMemory,
     stepped_messages::{has_steps, send_in_steps},
     streams::{self, EARLY_HEADERS_KEY},
     unread,
@@ -56,6 +57,7 @@ pub struct GrpcServices {
     observers: Observers,
     stream_observers: Observers,
     tells_origin: bool,
+    memory: Option<Arc<RequestMemory>>,
 }
 
 /// The connection of a request. Requests for pages have it as an extension.
@@ -158,6 +160,13 @@ impl GrpcServices {
         Self { metrics, ..self }
     }
 
+    /// Refuses large unary calls while others use `memory`.
+    #[must_use]
+    pub fn with_memory(self, memory: Arc<RequestMemory>) -> Self {
+        let memory = Some(memory);
+        Self { memory, ..self }
+    }
+
     /// Reports unary calls to `observer` when they end.
     #[must_use]
     pub fn with_observer(mut self, observer: Arc<dyn CallObserver>) -> Self {
@@ -218,6 +227,9 @@ impl GrpcServices {
         let mut observed = ObservedCall::begin(observers, &request, origin.remote);
         let timeout = deadline::timeout_of(request.headers());
         let is_stream = counted.as_ref().is_some_and(|call| !call.is_unary);
+        let memory = self.memory.as_ref().filter(|_| !is_stream);
+        let memory = memory.map(RequestMemory::share);
+        request.body_mut().memory = memory.clone();
         let has_early_headers = is_stream && request.headers().contains_key(EARLY_HEADERS_KEY);
         let has_subtype = request.headers().get(header::CONTENT_TYPE) == Some(&PROTO_CONTENT_TYPE);
         let answer = match self.services.get(service_name(request.uri().path())) {
@@ -240,6 +252,7 @@ impl GrpcServices {
                 Ok(response) => grpc_status::rewrite(response, observed.uri.path()),
                 Err(expired) => expired.into_http(),
             };
+            drop(memory);
             observed.end(response.headers());
             if is_stream {
                 response =

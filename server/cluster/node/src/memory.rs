@@ -1,4 +1,4 @@
-//! Limits the memory for responses, so that clients cannot make the process run out of it.
+//! Limits the memory for requests and responses, so that clients cannot make the process run out of it.
 
 use std::{
     sync::{
@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_net::{Steps, WeakSteps};
+use quorate_net::{RequestMemory, Steps, WeakSteps};
 use quorate_runtime::clock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
@@ -29,6 +29,11 @@ const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(300);
 /// The part of the limit that responses may use in any case, even if the state needs the rest (1/4).
 const RESPONSES_DIVISOR: u64 = 4;
 
+/// The part of the limit that large requests may use (1/4), and its minimum. A waiting write is in memory about twice: as
+/// it was received, and as a log entry.
+const REQUESTS_DIVISOR: u64 = 4;
+const REQUESTS_BYTES_MIN: u64 = 16 << 20;
+
 /// The part of `--memory-limit` that the state does not need. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Memory(Arc<Inner>);
@@ -36,6 +41,7 @@ pub struct Memory(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     limit_bytes: u64,
+    requests: Arc<RequestMemory>,
     /// For large responses, which must wait for it.
     reserved_bytes: AtomicU64,
     /// For small responses, which need not.
@@ -65,6 +71,7 @@ impl Memory {
     pub(crate) fn new(limit_bytes: u64) -> Self {
         Self(Arc::new(Inner {
             limit_bytes,
+            requests: RequestMemory::new(REQUESTS_BYTES_MIN.max(limit_bytes / REQUESTS_DIVISOR)),
             reserved_bytes: AtomicU64::new(0),
             taken_bytes: AtomicU64::new(0),
             unsent_bytes: AtomicU64::new(0),
@@ -168,6 +175,11 @@ impl Memory {
             .lock()
             .expect("no holder of this lock panics");
         sending.iter().for_each(|steps| steps.discard(IDLE_MAX));
+    }
+
+    /// The memory for large requests, which all client ports share.
+    pub fn requests(&self) -> Arc<RequestMemory> {
+        self.0.requests.clone()
     }
 
     /// The value of `--memory-limit`.

@@ -5,7 +5,7 @@ use futures_util::stream;
 use quorate_core::{
     Error,
     kv::KeyValue,
-    response::{DeleteRangeResponse, OpResponse, RangeResponse, TxnResponse},
+    response::{DeleteRangeResponse, OpResponse, PutResponse, RangeResponse, TxnResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
     values::{Load, Pairs},
 };
@@ -44,6 +44,16 @@ pub(super) fn range(
         return Answer::Whole(selection.into(), header, convert::range_response);
     }
     Answer::Steps(Encoding::range(selection, header))
+}
+
+pub(super) fn put(put: PutResponse, context: &Context) -> Answer<PutResponse, pb::PutResponse> {
+    let header = context.header(put.revision);
+    let mut size = Size::default();
+    size.add(put.prev_kv.as_slice());
+    match size.is_small() {
+        true => Answer::Whole(put, header, convert::put_response),
+        false => Answer::Steps(Encoding::put(put, header)),
+    }
 }
 
 pub(super) fn delete_range(
@@ -111,8 +121,10 @@ impl Size {
 /// What is known about a response before it is built.
 #[derive(Default)]
 pub(super) struct Effort {
-    /// For a response that may take long.
+    /// For a response that may be large.
     memory: Option<Reservation>,
+    /// Whether the request visits so many keys that it must not delay the other requests of its thread.
+    is_long: bool,
     /// Whether the request may have changed something, so that its client must not repeat it.
     is_write: bool,
     /// Whether the response belongs to a watch. Clients never resume a watch that has ended for lack of memory.
@@ -120,30 +132,49 @@ pub(super) struct Effort {
 }
 
 impl Effort {
-    /// If the response may take long, reserves memory. For a write, this must come before its proposal,
-    /// because the client could not know afterwards that it was executed.
+    /// `keys` is `None` if the request visits few keys, and otherwise the number of keys that it holds in memory. This
+    /// reserves memory for them. For a write, that must come before its proposal, because the client could not know
+    /// afterwards that the write was executed.
     ///
     /// # Errors
     /// [`ApiError::NoMemory`].
-    pub(super) async fn new(context: &Context, is_long: bool) -> Result<Self, ApiError> {
-        if !is_long {
-            return Ok(Self::default());
+    pub(super) async fn new(context: &Context, keys: Option<usize>) -> Result<Self, ApiError> {
+        let effort = Self {
+            is_long: keys.is_some(),
+            ..Self::default()
+        };
+        match keys.filter(|keys| *keys > INLINE_KEYS_MAX) {
+            Some(keys) => effort.reserve(context, STEP_BYTES + KEY_BYTES * keys).await,
+            None => Ok(effort),
         }
-        let keys = context.node.with_state(|state| state.live_keys());
-        Self::default()
-            .reserve(context, STEP_BYTES + KEY_BYTES * keys)
-            .await
+    }
+
+    /// Like [`Self::new`], for a write of few keys that returns no value above `value_bytes`. A response holds one large
+    /// value at a time.
+    ///
+    /// # Errors
+    /// [`ApiError::NoMemory`].
+    pub(super) async fn of_small_write(
+        context: &Context,
+        value_bytes: usize,
+    ) -> Result<Self, ApiError> {
+        let effort = Self::default().of_write();
+        match value_bytes > WHOLE_BYTES_MAX {
+            true => effort.reserve(context, STEP_BYTES + value_bytes).await,
+            false => Ok(effort),
+        }
     }
 
     /// Returns the effort for the events of a watch, which waits for memory instead of failing.
-    pub(super) fn of_watch() -> Self {
+    pub(super) fn of_watch(is_long: bool) -> Self {
         Self {
+            is_long,
             is_watch: true,
             ..Self::default()
         }
     }
 
-    /// Reserves memory for a response that may take long.
+    /// Reserves memory for a response.
     ///
     /// # Errors
     /// [`ApiError::NoMemory`].
@@ -168,9 +199,9 @@ impl Effort {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        match self.memory {
-            None => work(),
-            Some(_) => task::run_blocking(work).await,
+        match self.is_long {
+            false => work(),
+            true => task::run_blocking(work).await,
         }
     }
 
@@ -255,10 +286,14 @@ pub(super) async fn steps(
     let bytes = u32::try_from(encoding.bytes()).map_err(|_| ApiError::ResponseTooLarge)?;
     let encoding = check_values(context, encoding, effort.is_write).await?;
     let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
-    let is_slow = effort.memory.is_some() && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
+    let is_slow = effort.is_long && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
     // The first reservation did not include the values that are read from value files, so a read or a watch reserves
     // again. A write skips this step, because it has been applied already and must not fail for lack of memory.
-    if encoding.has_references() && !effort.is_write && effort.memory.take().is_some() {
+    let has_large_values = encoding.stored_bytes_max() > WHOLE_BYTES_MAX;
+    if encoding.has_references()
+        && !effort.is_write
+        && (effort.memory.take().is_some() || has_large_values)
+    {
         effort = effort
             .reserve(context, usize::try_from(needed).unwrap_or(usize::MAX))
             .await?;

@@ -62,18 +62,20 @@ impl Kv for KvService {
         let request = request.into_inner();
         stages::set_key(&request.key);
         quota::check_put(&self.0.node, &request).await?;
-        let command = Command::Put(convert::put(request)?);
-        let (_, Outcome::Put(mut put)) = self.0.propose(&caller, command).await? else {
+        let request = convert::put(request)?;
+        let value_bytes = match request.prev_kv {
+            true => {
+                (self.0.node)
+                    .with_keys(|it| it.largest_value_of_put(&request))
+                    .await
+            }
+            false => 0,
+        };
+        let effort = Effort::of_small_write(&self.0, value_bytes).await?;
+        let (_, Outcome::Put(put)) = self.0.propose(&caller, Command::Put(request)).await? else {
             unreachable!("unexpected response to a put");
         };
-        let header = self.0.header(put.revision);
-        self.0
-            .node
-            .values()
-            .load(&mut put)
-            .await
-            .map_err(ApiError::from)?;
-        Ok(Response::new(convert::put_response(put, header)))
+        Ok(answer::send(&self.0, effort, answer::put(put, &self.0)).await?)
     }
 
     async fn delete_range(
@@ -84,8 +86,10 @@ impl Kv for KvService {
         let request = request.into_inner();
         stages::set_key(&request.key);
         let request = convert::delete_range(request)?;
-        let is_long = request.prev_kv && self.is_wide(&request.range).await;
-        let effort = Effort::new(&self.0, is_long).await?;
+        let effort = match request.prev_kv {
+            true => self.prepare_delete(&request.range).await?,
+            false => Effort::default(),
+        };
         let command = Command::DeleteRange(request);
         let (_, Outcome::DeleteRange(deleted)) = self.0.propose(&caller, command).await? else {
             unreachable!("unexpected response to a delete");
@@ -141,8 +145,18 @@ impl KvService {
         answer::send(&self.0, effort, answer).await
     }
 
-    async fn is_wide(&self, range: &KeyRange) -> bool {
-        !is_key(range) && self.0.node.view().await.is_wide(range, INLINE_KEYS_MAX)
+    /// Reserves memory for the previous values that a delete returns.
+    async fn prepare_delete(&self, range: &KeyRange) -> Result<Effort, ApiError> {
+        let value_bytes = if is_key(range) {
+            self.0.node.with_keys(|it| it.largest_value(range)).await
+        } else {
+            let view = self.0.node.view().await;
+            if view.is_wide(range, INLINE_KEYS_MAX) {
+                return Effort::new(&self.0, Some(view.keys_in(range))).await;
+            }
+            view.largest_value(range)
+        };
+        Effort::of_small_write(&self.0, value_bytes).await
     }
 
     async fn transact(
@@ -189,7 +203,8 @@ impl KvService {
         let (view, context) = (self.0.node.view().await, self.0.clone());
         view.authorize_txn(&author, &request)?;
         let is_long = view.is_wide_txn(&request, INLINE_KEYS_MAX);
-        let effort = Effort::new(&self.0, is_long).await?;
+        let keys = is_long.then(|| view.selected_keys_of_txn(&request));
+        let effort = Effort::new(&self.0, keys).await?;
         let keys_max = limits.max_txn_keys;
         let read = move |load: Load<'_>| {
             check_size(&view, &request, keys_max)?;

@@ -1,8 +1,8 @@
 //! The Lease service.
 
-use std::pin::pin;
+use std::{pin::pin, sync::Arc};
 
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt as _, StreamExt, stream};
 use quorate_core::{
     Command, Error, Response as Outcome, View,
     auth::{Author, PermissionKind},
@@ -14,6 +14,7 @@ use quorate_proto::etcdserverpb::{
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
 };
+use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
@@ -27,13 +28,17 @@ use super::{
     quota,
 };
 
-/// Number of keep-alives of a stream that are handled concurrently.
-const KEEP_ALIVES_AT_ONCE: usize = 64;
+/// Numbers of keep-alives that are handled concurrently. Each takes up to two round trips, so a stream with many leases
+/// needs thousands. All streams share these places, which bounds their memory. Each stream also has a few places of its
+/// own, so that no stream can stop the others.
+const SHARED_KEEP_ALIVES: usize = 16_384;
+const OWN_KEEP_ALIVES: usize = 64;
 
 /// TTL in the response about a lease that does not exist.
 const NO_SUCH_LEASE_TTL_S: i64 = -1;
 
-pub(super) struct LeaseService(Context);
+/// The semaphore has the [`SHARED_KEEP_ALIVES`].
+pub(super) struct LeaseService(Context, Arc<Semaphore>);
 
 #[tonic::async_trait]
 impl Lease for LeaseService {
@@ -93,10 +98,22 @@ impl Lease for LeaseService {
             context: self.0.clone(),
             caller,
         };
-        // Boxed, because `buffered` moves each future several times.
-        let answer = move |request| Box::pin(keep_alives.clone().answer(request));
-        let answers = request.into_inner().map(answer);
-        let answers: ResponseStream<_> = Box::pin(answers.buffered(KEEP_ALIVES_AT_ONCE));
+        let (shared, own) = (self.1.clone(), Arc::new(Semaphore::new(OWN_KEEP_ALIVES)));
+        let requests = request.into_inner().then(move |request| {
+            let (shared, own) = (shared.clone().try_acquire_owned(), own.clone());
+            async move {
+                match shared {
+                    Ok(place) => (request, Some(place)),
+                    Err(_) => (request, own.acquire_owned().await.ok()),
+                }
+            }
+        });
+        // Boxed, because `buffered` moves each future several times. An answer keeps its place until it is sent.
+        let answers = requests.map(move |(request, place)| {
+            Box::pin(keep_alives.clone().answer(request).map(|it| (it, place)))
+        });
+        let answers = answers.buffered(SHARED_KEEP_ALIVES / 4).map(|it| it.0);
+        let answers: ResponseStream<_> = Box::pin(answers);
         let session = Some((answers, over));
         let next = |session: Option<(ResponseStream<_>, StreamEnd)>| async {
             let (mut answers, mut over) = session?;
@@ -133,8 +150,8 @@ impl Lease for LeaseService {
         let view = self.0.node.view().await;
         may(&view, &author).map_err(ApiError::from)?;
         let header = Some(self.0.header(view.revision()));
-        let is_long = view.leases().nth(INLINE_KEYS_MAX).is_some();
-        let effort = Effort::new(&self.0, is_long).await?;
+        let many = Some(view.count_leases()).filter(|it| *it > INLINE_KEYS_MAX);
+        let effort = Effort::new(&self.0, many).await?;
         let leases = effort.run(move || by_expiry(&view)).await;
         Ok(Response::new(LeaseLeasesResponse { header, leases }))
     }
@@ -153,7 +170,7 @@ fn by_expiry(view: &View) -> Vec<LeaseStatus> {
 
 impl LeaseService {
     pub(super) fn new(context: Context) -> Self {
-        Self(context)
+        Self(context, Arc::new(Semaphore::new(SHARED_KEEP_ALIVES)))
     }
 
     async fn time_to_live(
@@ -190,9 +207,9 @@ impl LeaseService {
                 // Keys may have been attached to the lease while the leader was asked.
                 let view = self.0.node.view().await;
                 may(&view, &author)?;
-                let is_long = view.is_expensive(&Command::LeaseRevoke { id }, INLINE_KEYS_MAX);
+                let many = Some(view.keys_of_lease(id)).filter(|it| *it > INLINE_KEYS_MAX);
                 let keys = move || view.lease(id).map_or(Vec::new(), |lease| lease.keys);
-                response.keys = Effort::new(&self.0, is_long).await?.run(keys).await;
+                response.keys = Effort::new(&self.0, many).await?.run(keys).await;
             }
         }
         Ok(response)

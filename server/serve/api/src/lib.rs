@@ -98,6 +98,7 @@ pub fn services(
             .with_origins()
             .with_observer(Arc::new(audit::CallAudit(node.clone()))),
     };
+    let services = services.with_memory(node.memory().requests());
     let context = Context::new(node, stop);
     // The size of responses is not limited: it depends on what the client has requested.
     macro_rules! limited {

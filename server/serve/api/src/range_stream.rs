@@ -67,7 +67,7 @@ pub(super) async fn open(
     }
     let header = context.header(view.revision());
     if order == Order::Sorted {
-        let memory = Effort::new(context, true).await?;
+        let memory = Effort::new(context, Some(view.selected_keys(&request))).await?;
         let read = move |load: Load<'_>| Ok(Read::from(view.select_with(&request, load)?));
         let chunk_bytes = context.node.limits().max_request_bytes;
         let chunks = cut(context.with_values(read).await?, header, chunk_bytes);

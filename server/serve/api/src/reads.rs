@@ -41,7 +41,8 @@ pub(super) async fn range<T: Send + 'static>(
     stages::begin(READING);
     let (view, own) = (context.node.view().await, context.clone());
     view.authorize_range(&author, &request)?;
-    let effort = Effort::new(context, view.is_wide(&request.range, INLINE_KEYS_MAX)).await?;
+    let is_long = view.is_wide(&request.range, INLINE_KEYS_MAX);
+    let effort = Effort::new(context, is_long.then(|| view.selected_keys(&request))).await?;
     context.node.replica().metrics.keys.read();
     let finished = if request.sorts_by_value() {
         let read = move |load: Load<'_>| Ok(finish(view.select_with(&request, load)?, &own));
@@ -62,19 +63,30 @@ pub(super) async fn prepare_txn(
     context: &Context,
     request: Valid<TxnRequest>,
 ) -> Result<(Effort, Valid<TxnRequest>), ApiError> {
-    if request.has_only_keys() || !returns_keys(&request) {
+    if !returns_keys(&request) {
         return Ok((Effort::default().of_write(), request));
+    }
+    if request.has_only_keys() {
+        let value_bytes = context
+            .node
+            .with_keys(|it| it.largest_value_of_txn(&request));
+        return Ok((
+            Effort::of_small_write(context, value_bytes.await).await?,
+            request,
+        ));
     }
     let (view, keys_max) = (
         context.node.view().await,
         context.node.limits().max_txn_keys,
     );
     if !view.is_wide_txn(&request, INLINE_KEYS_MAX) {
-        return Ok((Effort::default().of_write(), request));
+        let value_bytes = view.largest_value_of_txn(&request);
+        return Ok((Effort::of_small_write(context, value_bytes).await?, request));
     }
+    let keys = view.selected_keys_of_txn(&request);
     let check = move || check_size(&view, &request, keys_max).map(|()| request);
     let request = Box::pin(task::run_blocking(check)).await?;
-    Ok((Effort::new(context, true).await?.of_write(), request))
+    Ok((Effort::new(context, Some(keys)).await?.of_write(), request))
 }
 
 /// Checks how many keys a transaction reads.

@@ -187,8 +187,8 @@ impl Session {
             }
             return Ok(None);
         }
-        let many = response.events.len() > WATCH_INLINE_EVENTS_MAX || !packed.is_empty();
-        let sent = if !many && data_bytes(&response) <= WHOLE_BYTES_MAX {
+        let many = response.events.len() + packed.len() > WATCH_INLINE_EVENTS_MAX;
+        let sent = if !many && packed.is_empty() && data_bytes(&response) <= WHOLE_BYTES_MAX {
             let loaded = self.context.node.values().load(&mut response.events).await;
             let loaded = loaded.map_err(ApiError::from);
             loaded.map(|()| Some(convert::watch_response(response, header)))
@@ -293,8 +293,8 @@ async fn send_large(
 ) -> Result<(), ApiError> {
     let bytes = response.events.len() * size_of::<Event>() + packed.memory_bytes();
     let effort = match many {
-        true => Effort::of_watch().reserve(context, bytes).await?,
-        false => Effort::default(),
+        true => Effort::of_watch(true).reserve(context, bytes).await?,
+        false => Effort::of_watch(false),
     };
     let encode = move || Encoding::watch(response, packed, header);
     let encoding = effort.run(encode).await;

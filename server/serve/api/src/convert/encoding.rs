@@ -10,7 +10,7 @@ use prost::{
 };
 use quorate_core::{
     kv::KeyValue,
-    response::{DeleteRangeResponse, OpResponse},
+    response::{DeleteRangeResponse, OpResponse, PutResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
     values::Reference,
     watch::{PackedEvents, WatchResponse},
@@ -120,6 +120,15 @@ impl Encoding {
         Self::whole(&before).then(pairs).then(Self::whole(&after))
     }
 
+    pub(in super::super) fn put(put: PutResponse, header: ResponseHeader) -> Self {
+        let before = pb::PutResponse {
+            header: Some(header),
+            prev_kv: None,
+        };
+        let previous = Source::Owned(put.prev_kv.into_iter().collect());
+        Self::whole(&before).then(Self::pairs(Pairs::new(field::PUT_PREV_KV, previous)))
+    }
+
     pub(in super::super) fn delete_range(
         deleted: DeleteRangeResponse,
         header: ResponseHeader,
@@ -174,13 +183,8 @@ impl Encoding {
                 range.into_field(field::OP_RANGE)
             }
             OpResponse::Put(put) => {
-                let before = pb::PutResponse {
-                    header: Some(to_wire::only(put.revision)),
-                    prev_kv: None,
-                };
-                let previous = Source::Owned(put.prev_kv.into_iter().collect());
-                let pairs = Self::pairs(Pairs::new(field::PUT_PREV_KV, previous));
-                Self::whole(&before).then(pairs).into_field(field::OP_PUT)
+                let header = to_wire::only(put.revision);
+                Self::put(put, header).into_field(field::OP_PUT)
             }
             OpResponse::DeleteRange(deleted) => {
                 let header = to_wire::only(deleted.revision);
@@ -244,6 +248,11 @@ impl Encoding {
     /// Whether the message contains stored values.
     pub(in super::super) fn has_references(&self) -> bool {
         self.size.stored_max > 0
+    }
+
+    /// Size of the largest stored value in the message.
+    pub(in super::super) fn stored_bytes_max(&self) -> usize {
+        self.size.stored_max
     }
 
     /// Returns the references to the stored values in the message. Takes long if there are many keys.
