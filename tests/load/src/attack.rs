@@ -1,5 +1,7 @@
 //! Clients that make much work for a server with few and small requests.
 
+mod crowds;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,6 +42,16 @@ pub enum Attack {
     UnreadJson,
     /// Watchers of the whole history that do not read.
     SilentWatchers,
+    /// A thousand streams that each watch one key from the first revision on.
+    ResumingWatchers,
+    /// A delete of 7,000 keys for 700 watchers that do not read.
+    WatchedDelete,
+    /// Thousands of small pages of all keys at a time.
+    SmallPages,
+    /// Puts that return previous values of 1 MB. The responses are not read.
+    UnreadPuts,
+    /// Hundreds of puts of 500 kB at a time.
+    LargePuts,
     /// Leases without keys, until the quota is reached.
     Leases,
     /// Leases with a key of 1 MiB each, until the quota is reached.
@@ -106,6 +118,14 @@ impl Attack {
         matches!(self, Self::Leases | Self::LeasedKeys)
     }
 
+    /// Whether the server must stay within a small memory limit, and may refuse requests for that.
+    pub fn needs_memory_limit(self) -> bool {
+        matches!(
+            self,
+            Self::DeleteAtAlarm | Self::UnreadPuts | Self::LargePuts
+        )
+    }
+
     /// The most connections that the clients have.
     pub(crate) fn connections(self) -> usize {
         match self {
@@ -166,6 +186,11 @@ impl Attack {
             }
             Self::UnreadJson => request_json(endpoint).await,
             Self::SilentWatchers => watch_silently(endpoint).await,
+            Self::ResumingWatchers => crowds::resume_watchers(endpoint).await,
+            Self::WatchedDelete => crowds::delete_for_watchers(endpoint).await,
+            Self::SmallPages => crowds::read_pages(endpoint).await,
+            Self::UnreadPuts => crowds::leave_puts_unread(endpoint).await,
+            Self::LargePuts => crowds::put_large_values(endpoint).await,
             Self::Leases => connection.grant_leases().await,
             Self::LeasedKeys => connection.put_leased_keys().await,
             Self::Connections | Self::MetricsConnections => {

@@ -41,14 +41,16 @@ fn other_clients_are_served_during_attacks() {
     let endpoint = &target.endpoints[0];
     let mut has_auth = false;
     // Connections are limited by the number of open files, which the clients here also need. The
-    // quota, the memory alarm and the port for metrics have tests of their own.
-    let others = [
-        Attack::Connections,
-        Attack::MetricsConnections,
-        Attack::DeleteAtAlarm,
-    ];
-    let attacks = Attack::value_variants().iter().copied();
-    for attack in attacks.filter(|attack| !others.contains(attack) && !attack.reaches_quota()) {
+    // quota, the memory limit and the port for metrics have tests of their own.
+    let is_left_out = |attack: &Attack| {
+        matches!(attack, Attack::Connections | Attack::MetricsConnections)
+            || attack.needs_memory_limit()
+            || attack.reaches_quota()
+    };
+    for &attack in Attack::value_variants()
+        .iter()
+        .filter(|it| !is_left_out(it))
+    {
         if attack.needs_auth() && !has_auth {
             call::enable_auth(endpoint).expect("it is enabled");
             has_auth = true;

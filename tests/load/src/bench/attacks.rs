@@ -84,6 +84,11 @@ fn title(attack: Attack) -> &'static str {
         Attack::UnreadLists => "400 lists that are not read",
         Attack::UnreadJson => "wide transactions as JSON that are not read",
         Attack::SilentWatchers => "100 watchers of all revisions that do not read",
+        Attack::ResumingWatchers => "1,000 watchers that resume from the first revision",
+        Attack::WatchedDelete => "a delete of 7,000 keys for 700 watchers that do not read",
+        Attack::SmallPages => "8,000 pages of 10 keys at a time",
+        Attack::UnreadPuts => "300 puts whose previous values of 1 MB are not read",
+        Attack::LargePuts => "400 puts of 500 kB at a time",
         Attack::Leases => "leases up to a quota of 64 MB (reads)",
         Attack::LeasedKeys => "leased keys of 1 MiB up to a quota of 64 MB (reads)",
         Attack::Connections => "as many connections as possible",
@@ -106,7 +111,9 @@ fn prepare(trial: &Trial<'_>, attack: Attack, metrics: &Port) -> Result<Cluster,
     let metrics = format!("--listen-metrics-urls=http://{}", metrics.addr());
     let flag = match attack {
         Attack::MetricsConnections => Some(metrics.as_str()),
-        Attack::DeleteAtAlarm => Some(alarm::MEMORY_LIMIT).filter(|_| !trial.program.is_etcd()),
+        _ if attack.needs_memory_limit() => {
+            Some(alarm::MEMORY_LIMIT).filter(|_| !trial.program.is_etcd())
+        }
         _ => attack.reaches_quota().then_some(QUOTA),
     };
     if let Some(flag) = flag {
@@ -182,7 +189,7 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
     let peak = usage::peak_bytes(target.pids[0]);
     let settled = settle(&cluster, attack, before)?;
     let mut excess = gauges.share_of_bounds(attack.connections());
-    if attack == Attack::DeleteAtAlarm {
+    if attack.needs_memory_limit() {
         excess = excess.max(peak as f64 / alarm::CONTAINER_BYTES as f64);
     }
     let quiet = outcome.quiet.quantile_us(0.99);

@@ -2,7 +2,7 @@
 
 use Step::{
     ClientsAway, CpuLimit, Cut, CutBetween, DeleteKeys, Distant, FillDisk, Freeze, HangSyncs, Kill,
-    LoadKeys, Mend, Narrow, NoNewConnections, Restart, Wait,
+    LoadKeys, Mend, Narrow, NoNewConnections, Restart, SlowSyncs, Wait,
 };
 use Who::{All, Follower, Leader, OtherFollower};
 
@@ -34,6 +34,8 @@ pub(super) enum Step {
     CpuLimit(u64),
     FillDisk(Who),
     HangSyncs(Who),
+    /// Added to each sync from now on, in milliseconds.
+    SlowSyncs(Who, u64),
     Kill(Who),
     /// The process stops with its connections open.
     Freeze(Who),
@@ -200,6 +202,19 @@ pub(super) const ROWS: &[Row] = &[
         title: "a follower is behind 4 Mbit/s, the other one dies",
         load: LARGE_VALUES,
         during: &[Narrow(Follower, 4), Wait(5), Kill(OtherFollower)],
+        ..USUAL
+    },
+    Row {
+        title: "a follower's syncs take 400 ms, the other one dies",
+        load: "-clients=300 -value-bytes=100 -rate=300",
+        seconds: 50,
+        during: &[SlowSyncs(Follower, 400), Wait(30), Kill(OtherFollower)],
+        ..USUAL
+    },
+    Row {
+        title: "all syncs begin to take 500 ms",
+        load: "-clients=400 -value-bytes=8000 -rate=200",
+        during: &[Wait(5), SlowSyncs(All, 500)],
         ..USUAL
     },
     Row {

@@ -106,6 +106,18 @@ impl Scene {
         }
     }
 
+    fn delay_syncs(&mut self, who: Who, delay: Duration) -> Result<(), LoadError> {
+        for member in self.members(who) {
+            let pid = self.cluster.target().pids[member];
+            let mut strace = Command::new("strace");
+            strace
+                .args(strace_flags(delay))
+                .arg(format!("--attach={pid}"));
+            self.tracers.push(launch(strace.stderr(Stdio::null()))?);
+        }
+        Ok(())
+    }
+
     pub(super) fn take(&mut self, step: Step) -> Result<(), LoadError> {
         let delay = |round_trip_ms| {
             move |it: &mut Link| it.delay = Duration::from_millis(round_trip_ms) / 2
@@ -132,14 +144,8 @@ impl Scene {
                 }
             }
             Step::FillDisk(who) => self.disks[self.member(who)].fill()?,
-            Step::HangSyncs(who) => {
-                let pid = self.cluster.target().pids[self.member(who)];
-                let mut strace = Command::new("strace");
-                strace
-                    .args(strace_flags(HANG))
-                    .arg(format!("--attach={pid}"));
-                self.tracers.push(launch(strace.stderr(Stdio::null()))?);
-            }
+            Step::HangSyncs(who) => self.delay_syncs(who, HANG)?,
+            Step::SlowSyncs(who, ms) => self.delay_syncs(who, Duration::from_millis(ms))?,
             Step::Kill(who) => self.cluster.signal(self.member(who), Signal::KILL)?,
             Step::Freeze(who) => self.cluster.signal(self.member(who), Signal::STOP)?,
             Step::Restart(who) => {
