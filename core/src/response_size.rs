@@ -8,7 +8,7 @@ use crate::{
 
 impl View {
     /// Number of keys that a read holds in memory, in O(log n). A sort or a filter needs all keys of the range, whatever
-    /// the limit. A read at an earlier revision may need more.
+    /// the limit. For a read at an earlier revision, this is an upper bound.
     pub fn selected_keys(&self, request: &RangeRequest) -> usize {
         self.store.selected_keys(request)
     }

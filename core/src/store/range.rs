@@ -61,10 +61,15 @@ impl Store {
 
     /// See [`crate::View::selected_keys`].
     pub(crate) fn selected_keys(&self, request: &RangeRequest) -> usize {
-        match plan(request, limit(request)).0 {
-            Take::Nothing => 0,
-            Take::First(max) | Take::Last(max) => max.min(self.count_live(&request.range)),
-        }
+        let (Take::First(max) | Take::Last(max)) = plan(request, limit(request)).0 else {
+            return 0;
+        };
+        // Each later change may have deleted a key of the range.
+        let later_changes = match request.revision > 0 {
+            true => self.count_events(request.revision.saturating_add(1), self.log.len()),
+            false => 0,
+        };
+        max.min(self.count_live(&request.range) + later_changes)
     }
 
     /// Number of the keys of a range that exist now, in O(log n).

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex, MutexGuard, Weak},
 };
 
 use super::{create::Spec, response::fragment_lengths};
@@ -47,7 +47,7 @@ struct Run {
 #[derive(Debug, Default)]
 pub(super) struct Packer(Mutex<PackedRevisions>);
 
-type PackedRevisions = BTreeMap<(i64, bool), Weak<Vec<Packed>>>;
+type PackedRevisions = BTreeMap<(i64, bool), Arc<Mutex<Weak<Vec<Packed>>>>>;
 
 impl Packer {
     /// Returns the events of one revision that a watcher receives. All changes of the revision are packed, and shared.
@@ -66,15 +66,23 @@ impl Packer {
         PackedEvents::new(Some(Changes::Stored(changes.clone())), places)
     }
 
-    /// Holds the lock during `pack`, so that watchers that wake together do not pack the same revision.
+    /// Holds the lock of the revision during `pack`, so that watchers that wake together do not pack the same revision.
+    /// Watchers of other revisions do not wait, because a small revision is packed on a thread that serves connections.
     fn share(&self, key: (i64, bool), pack: impl FnOnce() -> Vec<Packed>) -> Arc<Vec<Packed>> {
-        let mut known = self.0.lock().expect("no holder of this lock panics");
-        known.retain(|_, changes| changes.strong_count() > 0);
-        let changes = known.get(&key).and_then(Weak::upgrade);
-        let changes = changes.unwrap_or_else(|| Arc::new(pack()));
-        known.insert(key, Arc::downgrade(&changes));
+        let slot = {
+            let mut known = lock(&self.0);
+            known.retain(|_, slot| Arc::strong_count(slot) > 1 || lock(slot).strong_count() > 0);
+            known.entry(key).or_default().clone()
+        };
+        let mut shared = lock(&slot);
+        let changes = shared.upgrade().unwrap_or_else(|| Arc::new(pack()));
+        *shared = Arc::downgrade(&changes);
         changes
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no holder of this lock panics")
 }
 
 /// Returns the events of one revision that a watcher receives, unless there are more than `few_max`. Visits only keys

@@ -136,6 +136,8 @@ fn a_read_holds_the_keys_of_its_page_unless_it_has_a_filter() {
     );
     request.filter.min_mod = 9;
     assert_eq!(state().selected_keys(&request), 3);
+    request.revision = state().revision() - 1;
+    assert_eq!(state().selected_keys(&request), 4, "`c` existed then");
     request.count_only = true;
     assert_eq!(state().selected_keys(&request), 0);
 }

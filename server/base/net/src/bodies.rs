@@ -3,7 +3,6 @@
 use std::{
     error::Error,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -16,7 +15,7 @@ use tonic::{Status, body::Body};
 use super::{
     calls::{Call, Messages},
     grpc_status,
-    request_memory::Share,
+    request_memory::Arrival,
 };
 
 /// The body of a request.
@@ -24,7 +23,7 @@ use super::{
 pub struct RequestBody {
     source: Source,
     pub(super) messages: Option<Messages>,
-    pub(super) memory: Option<Arc<Share>>,
+    pub(super) memory: Option<Arrival>,
 }
 
 #[derive(Debug)]
@@ -73,8 +72,10 @@ impl http_body::Body for RequestBody {
                 messages.received(data);
             }
             if let Some(memory) = &self.memory {
-                memory.add(data.len() as u64)?;
+                memory.share.add(data.len() as u64)?;
             }
+        } else if let (Poll::Pending, Some(memory)) = (&polled, &mut self.memory) {
+            memory.wait(context)?;
         }
         polled
     }

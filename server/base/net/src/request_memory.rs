@@ -4,15 +4,27 @@
 //! the bytes would only wait in another buffer. Only bytes that have arrived count, so a client cannot occupy memory by
 //! announcing a large message.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
+use std::{
+    fmt,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    task::Context,
+    time::Duration,
 };
 
+use quorate_runtime::clock;
 use tonic::Status;
 
 /// This much of each request is not counted, so small requests are never refused.
 const UNCOUNTED_BYTES: u64 = 32 << 10;
+
+/// A large request fails if none of its bytes arrives in such a period. Otherwise a client that hangs would keep its memory.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+const STALLED: &str = "quorate: the rest of the request has not arrived in time; send it again";
 
 const REFUSAL: &str = "quorate: no memory for the request; send fewer large requests at once, or raise --memory-limit";
 
@@ -21,6 +33,7 @@ const REFUSAL: &str = "quorate: no memory for the request; send fewer large requ
 pub struct RequestMemory {
     limit_bytes: u64,
     used_bytes: AtomicU64,
+    patience: Duration,
 }
 
 /// The memory of one request, until this is dropped.
@@ -30,6 +43,13 @@ pub(super) struct Share {
     received_bytes: AtomicU64,
 }
 
+/// The share of a request while its body is read.
+pub(super) struct Arrival {
+    pub(super) share: Arc<Share>,
+    /// The bytes that had arrived when the current period began, and its end.
+    period: Option<(u64, Pin<Box<clock::Sleep>>)>,
+}
+
 impl RequestMemory {
     /// A request always fits if it is the only large one.
     pub fn new(limit_bytes: u64) -> Arc<Self> {
@@ -37,6 +57,7 @@ impl RequestMemory {
         Arc::new(Self {
             limit_bytes,
             used_bytes,
+            patience: PATIENCE,
         })
     }
 
@@ -71,6 +92,37 @@ impl Share {
     }
 }
 
+impl Arrival {
+    pub(super) fn new(share: Arc<Share>) -> Self {
+        let period = None;
+        Self { share, period }
+    }
+
+    /// Call this when the body has no bytes. Fails if a large request has stalled, and otherwise wakes the task when it may have.
+    pub(super) fn wait(&mut self, context: &mut Context<'_>) -> Result<(), Status> {
+        let bytes = counted(self.share.received_bytes.load(Relaxed));
+        if bytes == 0 {
+            return Ok(());
+        }
+        let begin = || (bytes, Box::pin(clock::sleep(self.share.memory.patience)));
+        loop {
+            let (before, end) = self.period.get_or_insert_with(begin);
+            if end.as_mut().poll(context).is_pending() {
+                return Ok(());
+            } else if *before == bytes {
+                return Err(Status::unavailable(STALLED));
+            }
+            self.period = None;
+        }
+    }
+}
+
+impl fmt::Debug for Arrival {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.share.fmt(formatter)
+    }
+}
+
 impl Drop for Share {
     fn drop(&mut self) {
         let own = counted(*self.received_bytes.get_mut());
@@ -95,5 +147,22 @@ mod tests {
         assert!(memory.share().add(UNCOUNTED_BYTES + 99).is_ok());
         drop(second);
         assert_eq!(memory.used_bytes.load(Relaxed), 0);
+    }
+
+    #[cfg(not(madsim))]
+    #[tokio::test]
+    async fn a_large_request_fails_when_its_bytes_stop() {
+        let mut memory = RequestMemory::new(100);
+        Arc::get_mut(&mut memory).unwrap().patience = Duration::from_millis(200);
+        let mut arrival = Arrival::new(memory.share());
+        let mut wait_after = async |bytes| {
+            clock::sleep(Duration::from_millis(250)).await;
+            arrival.share.add(bytes).unwrap();
+            arrival.wait(&mut Context::from_waker(std::task::Waker::noop()))
+        };
+        for bytes in [UNCOUNTED_BYTES, 0, 1, 1] {
+            assert!(wait_after(bytes).await.is_ok(), "it is small, or goes on");
+        }
+        assert_eq!(wait_after(0).await.unwrap_err().message(), STALLED);
     }
 }

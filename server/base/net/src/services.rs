@@ -25,7 +25,7 @@ use super::{
     calls::CallMetrics,
     deadline, grpc_status,
     observer::{CallObserver, ObservedCall, Observers},
-    request_memory::RequestMemory,
+    request_memory::{Arrival, RequestMemory},
     stepped_messages::{has_steps, send_in_steps},
     streams::{self, EARLY_HEADERS_KEY},
     unread,
@@ -229,7 +229,7 @@ impl GrpcServices {
         let is_stream = counted.as_ref().is_some_and(|call| !call.is_unary);
         let memory = self.memory.as_ref().filter(|_| !is_stream);
         let memory = memory.map(RequestMemory::share);
-        request.body_mut().memory = memory.clone();
+        request.body_mut().memory = memory.clone().map(Arrival::new);
         let has_early_headers = is_stream && request.headers().contains_key(EARLY_HEADERS_KEY);
         let has_subtype = request.headers().get(header::CONTENT_TYPE) == Some(&PROTO_CONTENT_TYPE);
         let answer = match self.services.get(service_name(request.uri().path())) {

@@ -133,8 +133,7 @@ pub(super) struct Effort {
 
 impl Effort {
     /// `keys` is `None` if the request visits few keys, and otherwise the number of keys that it holds in memory. This
-    /// reserves memory for them. For a write, that must come before its proposal, because the client could not know
-    /// afterwards that the write was executed.
+    /// reserves memory for them, unless they are few.
     ///
     /// # Errors
     /// [`ApiError::NoMemory`].
@@ -149,7 +148,20 @@ impl Effort {
         }
     }
 
-    /// Like [`Self::new`], for a write of few keys that returns no value above `value_bytes`. A response holds one large
+    /// Reserves memory for a write that visits many keys, and may return `keys` of them. This must come before its
+    /// proposal, because the client could not know afterwards that the write was executed.
+    ///
+    /// # Errors
+    /// [`ApiError::NoMemory`].
+    pub(super) async fn of_wide_write(context: &Context, keys: usize) -> Result<Self, ApiError> {
+        let effort = Self {
+            is_long: true,
+            ..Self::default().of_write()
+        };
+        effort.reserve(context, STEP_BYTES + KEY_BYTES * keys).await
+    }
+
+    /// Like [`Self::of_wide_write`], for a write of few keys that returns no value above `value_bytes`. A response holds one large
     /// value at a time.
     ///
     /// # Errors
@@ -289,7 +301,8 @@ pub(super) async fn steps(
     let is_slow = effort.is_long && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
     // The first reservation did not include the values that are read from value files, so a read or a watch reserves
     // again. A write skips this step, because it has been applied already and must not fail for lack of memory.
-    let has_large_values = encoding.stored_bytes_max() > WHOLE_BYTES_MAX;
+    // One large value can go to thousands of watchers at once, so a watch also reserves if it has few events.
+    let has_large_values = effort.is_watch && encoding.stored_bytes_max() > WHOLE_BYTES_MAX;
     if encoding.has_references()
         && !effort.is_write
         && (effort.memory.take().is_some() || has_large_values)

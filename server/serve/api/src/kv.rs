@@ -152,7 +152,7 @@ impl KvService {
         } else {
             let view = self.0.node.view().await;
             if view.is_wide(range, INLINE_KEYS_MAX) {
-                return Effort::new(&self.0, Some(view.keys_in(range))).await;
+                return Effort::of_wide_write(&self.0, view.keys_in(range)).await;
             }
             view.largest_value(range)
         };

@@ -30,8 +30,9 @@ use super::{
 
 /// Numbers of keep-alives that are handled concurrently. Each takes up to two round trips, so a stream with many leases
 /// needs thousands. All streams share these places, which bounds their memory. Each stream also has a few places of its
-/// own, so that no stream can stop the others.
-const SHARED_KEEP_ALIVES: usize = 16_384;
+/// own, so that no stream can stop the others. For the same reason, the shared places fill only half of the queue in which
+/// a follower forwards keep-alives.
+const SHARED_KEEP_ALIVES: usize = 2_048;
 const OWN_KEEP_ALIVES: usize = 64;
 
 /// TTL in the response about a lease that does not exist.
@@ -112,7 +113,7 @@ impl Lease for LeaseService {
         let answers = requests.map(move |(request, place)| {
             Box::pin(keep_alives.clone().answer(request).map(|it| (it, place)))
         });
-        let answers = answers.buffered(SHARED_KEEP_ALIVES / 4).map(|it| it.0);
+        let answers = answers.buffered(SHARED_KEEP_ALIVES).map(|it| it.0);
         let answers: ResponseStream<_> = Box::pin(answers);
         let session = Some((answers, over));
         let next = |session: Option<(ResponseStream<_>, StreamEnd)>| async {

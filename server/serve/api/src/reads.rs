@@ -86,7 +86,7 @@ pub(super) async fn prepare_txn(
     let keys = view.selected_keys_of_txn(&request);
     let check = move || check_size(&view, &request, keys_max).map(|()| request);
     let request = Box::pin(task::run_blocking(check)).await?;
-    Ok((Effort::new(context, Some(keys)).await?.of_write(), request))
+    Ok((Effort::of_wide_write(context, keys).await?, request))
 }
 
 /// Checks how many keys a transaction reads.

@@ -387,6 +387,10 @@ impl WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
+        // Otherwise clients that connect again and again would lengthen the queue of catch-ups.
+        if let Some(catch_up) = self.catching_up().take() {
+            catch_up.abort();
+        }
         let leftovers = {
             let mut inner = self.replica.watches.inner();
             inner.wakers.remove(&self.id);
