@@ -25,6 +25,10 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(50);
 /// Time limit for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// While the wrong member answers, a new connection is opened this often. The old one would stay, although the address
+/// may lead to the right member by now.
+const REDIAL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// How long a forced start waits for a member that has accepted its connection.
 const FORCE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -68,8 +72,8 @@ impl Survey {
         let mut calls = self.0.calls();
         if !calls.contains_key(peer_urls) {
             calls.insert(peer_urls.to_vec(), Call::Pending(clock::now()));
-            self.0.diagnosis.follow(peer_urls, self.dial(peer_urls));
-            let rpc = self.dial(peer_urls).takeover_rpc();
+            self.0.diagnosis.follow(peer_urls, self.0.dial(peer_urls));
+            let rpc = self.0.dial(peer_urls).takeover_rpc();
             task::spawn(keep_asking(
                 Arc::downgrade(&self.0),
                 peer_urls.to_vec(),
@@ -80,11 +84,9 @@ impl Survey {
 
     /// Calls this member at its own URLs from now on.
     pub(super) fn ask_own(&self, peer_urls: &[String]) {
-        self.0.diagnosis.follow_own(peer_urls, self.dial(peer_urls));
-    }
-
-    fn dial(&self, peer_urls: &[String]) -> PeerClient {
-        self.0.peers.dial_for_takeover(peer_urls, ASK_INTERVAL)
+        self.0
+            .diagnosis
+            .follow_own(peer_urls, self.0.dial(peer_urls));
     }
 
     pub(super) fn diagnosis(&self) -> &Diagnosis {
@@ -209,6 +211,17 @@ impl Shared {
         self.calls.lock().expect("no holder of this lock panics")
     }
 
+    fn dial(&self, peer_urls: &[String]) -> PeerClient {
+        self.peers.dial_for_takeover(peer_urls, ASK_INTERVAL)
+    }
+
+    /// Whether this member has answered at other URLs, too.
+    fn answers_elsewhere(&self, member_id: MemberId, peer_urls: &[String]) -> bool {
+        self.calls().iter().any(|(urls, call)| {
+            urls != peer_urls && matches!(call, Call::Answered(it) if it.member_id == member_id)
+        })
+    }
+
     /// Whether another member of this cluster has answered.
     fn accepts(&self, answer: &Status) -> bool {
         let peer_id = answer.member_id;
@@ -229,6 +242,7 @@ impl Shared {
 }
 
 async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: TakeoverRpc) {
+    let mut dialed_at = clock::now();
     loop {
         let response = clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await;
         let failed = match &response {
@@ -242,7 +256,12 @@ async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: Take
             return;
         };
         let answer = response.and_then(|it| status_from_wire(it.into_inner()));
+        let answered_by = answer.as_ref().map(|answer| answer.member_id);
         let answer = answer.filter(|answer| survey.accepts(answer)).map(Box::new);
+        let is_wrong = |id| answer.is_none() || survey.answers_elsewhere(id, &peer_urls);
+        if dialed_at.elapsed() >= REDIAL_INTERVAL && answered_by.is_some_and(is_wrong) {
+            (rpc, dialed_at) = (survey.dial(&peer_urls).takeover_rpc(), clock::now());
+        }
         let call = answer.map_or(failed, Call::Answered);
         survey.calls().insert(peer_urls.clone(), call);
         drop(survey);
