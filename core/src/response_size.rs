@@ -8,7 +8,7 @@ use crate::{
 
 impl View {
     /// Number of keys that a read holds in memory, in O(log n). A sort or a filter needs all keys of the range, whatever
-    /// the limit. For a read at an earlier revision, this is an upper bound.
+    /// the limit. For a read at an earlier revision, the result is an upper bound on the number of keys.
     pub fn selected_keys(&self, request: &RangeRequest) -> usize {
         self.store.selected_keys(request)
     }

@@ -67,7 +67,8 @@ impl Packer {
     }
 
     /// Holds the lock of the revision during `pack`, so that watchers that wake together do not pack the same revision.
-    /// Watchers of other revisions do not wait, because a small revision is packed on a thread that serves connections.
+    /// Each revision has its own lock. A small revision is packed on a thread that serves connections, and that thread
+    /// must not wait while a large revision is packed.
     fn share(&self, key: (i64, bool), pack: impl FnOnce() -> Vec<Packed>) -> Arc<Vec<Packed>> {
         let slot = {
             let mut known = lock(&self.0);

@@ -21,7 +21,8 @@ use tonic::Status;
 /// This much of each request is not counted, so small requests are never refused.
 const UNCOUNTED_BYTES: u64 = 32 << 10;
 
-/// A large request fails if none of its bytes arrives in such a period. Otherwise a client that hangs would keep its memory.
+/// The stall timer. A large request fails if no bytes arrive between the start and the end of this timer. Without the
+/// timer, a client that hangs in the middle of a request would occupy the memory of that request for ever.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 const STALLED: &str = "quorate: the rest of the request has not arrived in time; send it again";
@@ -46,7 +47,7 @@ pub(super) struct Share {
 /// The share of a request while its body is read.
 pub(super) struct Arrival {
     pub(super) share: Arc<Share>,
-    /// The bytes that had arrived when the current period began, and its end.
+    /// The number of counted bytes when the stall timer was started, and that timer.
     period: Option<(u64, Pin<Box<clock::Sleep>>)>,
 }
 
@@ -98,7 +99,8 @@ impl Arrival {
         Self { share, period }
     }
 
-    /// Call this when the body has no bytes. Fails if a large request has stalled, and otherwise wakes the task when it may have.
+    /// Call this when no further bytes of the body are available. Returns an error if a large request has stalled. Otherwise
+    /// the stall timer wakes the task for the next check.
     pub(super) fn wait(&mut self, context: &mut Context<'_>) -> Result<(), Status> {
         let bytes = counted(self.share.received_bytes.load(Relaxed));
         if bytes == 0 {

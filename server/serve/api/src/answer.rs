@@ -161,8 +161,8 @@ impl Effort {
         effort.reserve(context, STEP_BYTES + KEY_BYTES * keys).await
     }
 
-    /// Like [`Self::of_wide_write`], for a write of few keys that returns no value above `value_bytes`. A response holds one large
-    /// value at a time.
+    /// Reserves memory for the response of a write that visits few keys. `value_bytes` is the size of the largest value that
+    /// the write may return. That is enough, because a response loads only one large value at a time.
     ///
     /// # Errors
     /// [`ApiError::NoMemory`].

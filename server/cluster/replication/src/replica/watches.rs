@@ -387,7 +387,7 @@ impl WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        // Otherwise clients that connect again and again would lengthen the queue of catch-ups.
+        // Cancel the waiting catch-up. Otherwise each reconnect of a client would leave one more catch-up in the queue.
         if let Some(catch_up) = self.catching_up().take() {
             catch_up.abort();
         }

@@ -25,8 +25,8 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(50);
 /// Time limit for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// While the wrong member answers, a new connection is opened this often. The old one would stay, although the address
-/// may lead to the right member by now.
+/// How often the survey reconnects to a peer URL at which the wrong member answers. The URL may point to the right member
+/// by now, but an open connection stays with the wrong member.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a forced start waits for a member that has accepted its connection.
