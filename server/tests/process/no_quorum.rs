@@ -29,7 +29,7 @@ fn leader_without_a_quorum_reports_no_leader() {
 }
 
 #[test]
-fn streams_that_require_a_leader_can_be_opened_while_it_is_replaced() {
+fn calls_that_require_a_leader_are_accepted_while_it_is_replaced() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
         for member in &mut cluster.members {
@@ -54,8 +54,7 @@ fn streams_that_require_a_leader_can_be_opened_while_it_is_replaced() {
         strict.watch("k", 0).await.expect("a watch");
         let keep_alives = strict.call(LeaseKeepAliveRequest { id: 1 }).await;
         keep_alives.expect("a stream of keep-alives");
-        let refused = strict.local("k").await.expect_err("no leader");
-        assert_eq!(refused.message(), "etcdserver: no leader");
+        strict.local("k").await.expect("a read");
     });
 }
 
@@ -90,6 +89,8 @@ async fn lose_all_but(mut cluster: Cluster, left: usize) {
     let ended = ended.expect("the stream ends").expect_err("no leader");
     assert_eq!((ended.code(), ended.message()), no_leader);
     let refused = strict.watch("k", 0).await.err().expect("no leader");
+    assert_eq!((refused.code(), refused.message()), no_leader);
+    let refused = strict.local("k").await.expect_err("no leader");
     assert_eq!((refused.code(), refused.message()), no_leader);
     // Serializable reads need no quorum.
     let kvs = client.local("k").await.expect("serializable read");

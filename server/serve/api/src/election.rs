@@ -74,7 +74,7 @@ impl Election for ElectionService {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let caller = metadata::check_stream(&self.0, &request)?;
+        let caller = metadata::check(&self.0, &request)?;
         Ok(Response::new(observe::open(&self.0, caller, request)))
     }
 

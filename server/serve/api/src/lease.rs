@@ -93,7 +93,7 @@ impl Lease for LeaseService {
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let caller = metadata::check_stream(&self.0, &request)?;
+        let caller = metadata::check(&self.0, &request)?;
         let over = metadata::stream_end(&self.0, request.metadata());
         let keep_alives = KeepAlives {
             context: self.0.clone(),

@@ -33,30 +33,16 @@ pub(super) fn check_at_learner<T>(
     context: &Context,
     request: &Request<T>,
 ) -> Result<Caller, ApiError> {
-    check_values(request.metadata(), || {
-        let condition = context.node.condition();
-        condition.has_leader() && !condition.cannot_follow()
-    })?;
+    check_values(request.metadata(), || counts_as_led(&context.node))?;
     Ok(Caller::of(request))
 }
 
-/// Like [`check`], for a stream that has a [`stream_end`].
-///
-/// The streams of a crashed leader's clients arrive before its successor is elected, and Go's client gives up
-/// a stream that is refused. etcd accepts them, because it notices the crash only after an election timeout.
-pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
-    let node = &context.node;
-    if node.refuses_clients() {
-        return Err(ApiError::NotSupportedForLearner(changed_code(
-            request.metadata(),
-        )));
-    }
-    let has_leader = || {
-        let condition = node.condition();
-        (condition.has_leader() || node.has_just_heard_leader()) && !condition.cannot_follow()
-    };
-    check_values(request.metadata(), has_leader)?;
-    Ok(Caller::of(request))
+/// A leader that has stopped or crashed still counts for one election timeout, as a crashed leader does in etcd. Its
+/// successor is usually elected within milliseconds, so calls wait for the successor instead of failing. That matters most
+/// for streams, because Go's client gives up a stream that is refused.
+fn counts_as_led(node: &Node) -> bool {
+    let condition = node.condition();
+    (condition.has_leader() || node.has_just_heard_leader()) && !condition.cannot_follow()
 }
 
 /// Returns the code for the errors whose code changed in etcd 3.6. A Go client recognizes them only with

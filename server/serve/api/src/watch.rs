@@ -52,7 +52,7 @@ impl Watch for WatchService {
         &self,
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let caller = metadata::check_stream(&self.0, &request)?;
+        let caller = metadata::check(&self.0, &request)?;
         let session = Session::open(self.0.clone(), caller, request);
         let large = session.large.clone();
         let responses: Self::WatchStream =
