@@ -8,10 +8,8 @@ use std::{
     collections::BTreeSet,
     error::Error,
     fmt::Display,
-    fs::{self, DirBuilder},
-    io, iter,
+    fs, io, iter,
     ops::Range,
-    os::unix::fs::DirBuilderExt as _,
     path::PathBuf,
     sync::{
         Arc,
@@ -29,9 +27,6 @@ use quorate_runtime::{BoxFuture, task};
 
 /// Size of the parts of an upload. S3 allows 10,000 parts, so a file can have 80 GiB.
 const PART_BYTES: usize = 8 << 20;
-
-/// Backups contain all secrets of a cluster.
-const DIRECTORY_MODE: u32 = 0o700;
 
 /// The error of a listing shows its status only in its text.
 const FORBIDDEN: &str = "status code: 403";
@@ -54,7 +49,7 @@ struct Objects {
 pub fn create(location: &str) -> io::Result<()> {
     match location.contains("://") {
         true => Ok(()),
-        false => create_private(location.as_ref()).map_err(|error| unusable(location, error)),
+        false => directory::create_private(location.as_ref()).map_err(|it| unusable(location, it)),
     }
 }
 
@@ -129,13 +124,6 @@ fn objects(location: &str) -> io::Result<Objects> {
 
 fn unusable(location: &str, error: impl Display) -> io::Error {
     io::Error::other(format!("{location}: {error}"))
-}
-
-fn create_private(directory: &std::path::Path) -> io::Result<()> {
-    DirBuilder::new()
-        .recursive(true)
-        .mode(DIRECTORY_MODE)
-        .create(directory)
 }
 
 fn directory(path: &str) -> io::Result<Objects> {
@@ -213,20 +201,8 @@ impl Objects {
         Ok(files)
     }
 
-    async fn upload(&self, path: Path, content: Parts) -> io::Result<()> {
-        let Some((directory, series)) = self.directory.as_ref().zip(path.parts().next()) else {
-            return self.put(&path, content).await;
-        };
-        let series = directory.join(series.as_ref());
-        create_private(&series)?;
-        fs::File::open(directory)?.sync_all()?;
-        let put = self.put(&path, content).await;
-        // This fails if the series has files.
-        put.inspect_err(|_| drop(fs::remove_dir(series)))
-    }
-
-    async fn put(&self, path: &Path, mut content: Parts) -> io::Result<()> {
-        let mut rest = Vec::new();
+    async fn upload(&self, name: &str, mut content: Parts) -> io::Result<()> {
+        let (path, mut rest) = (&Path::from(name), Vec::new());
         // Some servers require that all parts but the last have the same size.
         let mut next_part = move || {
             let mut part = std::mem::take(&mut rest);
@@ -268,7 +244,10 @@ impl Store for Objects {
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
-        Box::pin(self.upload(name.into(), parts))
+        match &self.directory {
+            Some(root) => Box::pin(directory::write(root, name, parts)),
+            None => Box::pin(self.upload(name, parts)),
+        }
     }
 
     fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
