@@ -68,11 +68,9 @@ impl http_body::Body for RequestBody {
         if let Poll::Ready(Some(Ok(frame))) = &polled
             && let Some(data) = frame.data_ref()
         {
-            if let Some(messages) = &mut self.messages {
-                messages.received(data);
-            }
-            if let Some(memory) = &self.memory {
-                memory.share.add(data.len() as u64)?;
+            let announced_bytes = self.messages.as_mut().map(|it| it.received(data));
+            if let Some(memory) = &mut self.memory {
+                memory.advance(announced_bytes.unwrap_or(0))?;
             }
         } else if let (Poll::Pending, Some(memory)) = (&polled, &mut self.memory) {
             memory.wait(context)?;

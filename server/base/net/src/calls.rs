@@ -241,10 +241,12 @@ impl Messages {
         }
     }
 
-    pub(super) fn received(&mut self, data: &[u8]) {
+    /// Returns the size of the messages that begin in `data`.
+    pub(super) fn received(&mut self, data: &[u8]) -> u64 {
         let (messages, bytes) = self.advance(data);
         self.method.received.add(messages);
         self.method.received_bytes.add(bytes);
+        bytes
     }
 
     pub(super) fn sent(&mut self, data: &[u8]) {

@@ -1,8 +1,8 @@
 //! Limits the memory of large requests, from their first bytes until they are answered.
 //!
 //! A request that does not fit is refused. It cannot wait, because HTTP/2 lets a client send a whole request unasked, so
-//! the bytes would only wait in another buffer. Only bytes that have arrived count, so a client cannot occupy memory by
-//! announcing a large message.
+//! the bytes would only wait in another buffer. A message counts with the length that its prefix announces, because
+//! tonic allocates a buffer of that length at once.
 
 use std::{
     fmt,
@@ -11,7 +11,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    task::Context,
+    task::{Context, Poll},
     time::Duration,
 };
 
@@ -21,9 +21,9 @@ use tonic::Status;
 /// This much of each request is not counted, so small requests are never refused.
 const UNCOUNTED_BYTES: u64 = 32 << 10;
 
-/// The stall timer. A large request fails if no bytes arrive between the start and the end of this timer. Without the
-/// timer, a client that hangs in the middle of a request would occupy the memory of that request for ever.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// A large request fails if no bytes arrive for this time. Otherwise a client that hangs in the middle of a request would
+/// occupy the memory of that request for ever.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 const STALLED: &str = "quorate: the rest of the request has not arrived in time; send it again";
 
@@ -41,14 +41,14 @@ pub struct RequestMemory {
 #[derive(Debug)]
 pub(super) struct Share {
     memory: Arc<RequestMemory>,
-    received_bytes: AtomicU64,
+    announced_bytes: AtomicU64,
 }
 
 /// The share of a request while its body is read.
 pub(super) struct Arrival {
-    pub(super) share: Arc<Share>,
-    /// The number of counted bytes when the stall timer was started, and that timer.
-    period: Option<(u64, Pin<Box<clock::Sleep>>)>,
+    share: Arc<Share>,
+    /// The stall timer, if the request waits for further bytes.
+    stall: Option<Pin<Box<clock::Sleep>>>,
 }
 
 impl RequestMemory {
@@ -65,19 +65,18 @@ impl RequestMemory {
     pub(super) fn share(self: &Arc<Self>) -> Arc<Share> {
         Arc::new(Share {
             memory: self.clone(),
-            received_bytes: AtomicU64::new(0),
+            announced_bytes: AtomicU64::new(0),
         })
     }
 }
 
-fn counted(received_bytes: u64) -> u64 {
-    received_bytes.saturating_sub(UNCOUNTED_BYTES)
+fn counted(announced_bytes: u64) -> u64 {
+    announced_bytes.saturating_sub(UNCOUNTED_BYTES)
 }
 
 impl Share {
-    /// Counts bytes that have arrived.
-    pub(super) fn add(&self, bytes: u64) -> Result<(), Status> {
-        let before = self.received_bytes.fetch_add(bytes, Relaxed);
+    fn add(&self, bytes: u64) -> Result<(), Status> {
+        let before = self.announced_bytes.fetch_add(bytes, Relaxed);
         let (own, more) = (
             counted(before + bytes),
             counted(before + bytes) - counted(before),
@@ -95,26 +94,25 @@ impl Share {
 
 impl Arrival {
     pub(super) fn new(share: Arc<Share>) -> Self {
-        let period = None;
-        Self { share, period }
+        Self { share, stall: None }
+    }
+
+    /// Call this when a part of the body has arrived. The messages that begin in the part have `announced_bytes`.
+    pub(super) fn advance(&mut self, announced_bytes: u64) -> Result<(), Status> {
+        self.stall = None;
+        self.share.add(announced_bytes)
     }
 
     /// Call this when no further bytes of the body are available. Returns an error if a large request has stalled. Otherwise
     /// the stall timer wakes the task for the next check.
     pub(super) fn wait(&mut self, context: &mut Context<'_>) -> Result<(), Status> {
-        let bytes = counted(self.share.received_bytes.load(Relaxed));
-        if bytes == 0 {
+        if counted(self.share.announced_bytes.load(Relaxed)) == 0 {
             return Ok(());
         }
-        let begin = || (bytes, Box::pin(clock::sleep(self.share.memory.patience)));
-        loop {
-            let (before, end) = self.period.get_or_insert_with(begin);
-            if end.as_mut().poll(context).is_pending() {
-                return Ok(());
-            } else if *before == bytes {
-                return Err(Status::unavailable(STALLED));
-            }
-            self.period = None;
+        let begin = || Box::pin(clock::sleep(self.share.memory.patience));
+        match self.stall.get_or_insert_with(begin).as_mut().poll(context) {
+            Poll::Pending => Ok(()),
+            Poll::Ready(()) => Err(Status::unavailable(STALLED)),
         }
     }
 }
@@ -127,7 +125,7 @@ impl fmt::Debug for Arrival {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        let own = counted(*self.received_bytes.get_mut());
+        let own = counted(*self.announced_bytes.get_mut());
         if own > 0 {
             self.memory.used_bytes.fetch_sub(own, Relaxed);
         }
@@ -157,14 +155,16 @@ mod tests {
         let mut memory = RequestMemory::new(100);
         Arc::get_mut(&mut memory).unwrap().patience = Duration::from_millis(200);
         let mut arrival = Arrival::new(memory.share());
-        let mut wait_after = async |bytes| {
+        let mut wait_after = async |announced_bytes: Option<u64>| {
             clock::sleep(Duration::from_millis(250)).await;
-            arrival.share.add(bytes).unwrap();
+            if let Some(bytes) = announced_bytes {
+                arrival.advance(bytes).unwrap();
+            }
             arrival.wait(&mut Context::from_waker(std::task::Waker::noop()))
         };
-        for bytes in [UNCOUNTED_BYTES, 0, 1, 1] {
-            assert!(wait_after(bytes).await.is_ok(), "it is small, or goes on");
+        for part in [Some(UNCOUNTED_BYTES), None, Some(1), Some(0)] {
+            assert!(wait_after(part).await.is_ok(), "it is small, or goes on");
         }
-        assert_eq!(wait_after(0).await.unwrap_err().message(), STALLED);
+        assert_eq!(wait_after(None).await.unwrap_err().message(), STALLED);
     }
 }

@@ -1,5 +1,7 @@
 //! Limits the memory for requests and responses, so that clients cannot make the process run out of it.
 
+mod loans;
+
 use std::{
     sync::{
         Arc, Mutex,
@@ -8,9 +10,12 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use quorate_net::{RequestMemory, Steps, WeakSteps};
 use quorate_runtime::clock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+
+use self::loans::Loans;
 
 /// How long a request waits for memory before it fails.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -29,10 +34,13 @@ const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(300);
 /// The part of the limit that responses may use in any case, even if the state needs the rest (1/4).
 const RESPONSES_DIVISOR: u64 = 4;
 
-/// The part of the limit that large requests may use (1/4), and its minimum. A waiting write is in memory about twice: as
+/// The part of the limit that large requests may use (1/8), and its minimum. A waiting write is in memory about twice: as
 /// it was received, and as a log entry.
-const REQUESTS_DIVISOR: u64 = 4;
+const REQUESTS_DIVISOR: u64 = 8;
 const REQUESTS_BYTES_MIN: u64 = 16 << 20;
+
+/// The part of the limit that connections may hold in large buffers (1/16).
+const LOANS_DIVISOR: u64 = 16;
 
 /// The part of `--memory-limit` that the state does not need. Clones share it.
 #[derive(Clone, Debug)]
@@ -42,6 +50,7 @@ pub struct Memory(Arc<Inner>);
 struct Inner {
     limit_bytes: u64,
     requests: Arc<RequestMemory>,
+    loans: Loans,
     /// For large responses, which must wait for it.
     reserved_bytes: AtomicU64,
     /// For small responses, which need not.
@@ -72,6 +81,7 @@ impl Memory {
         Self(Arc::new(Inner {
             limit_bytes,
             requests: RequestMemory::new(REQUESTS_BYTES_MIN.max(limit_bytes / REQUESTS_DIVISOR)),
+            loans: Loans::new(limit_bytes / LOANS_DIVISOR),
             reserved_bytes: AtomicU64::new(0),
             taken_bytes: AtomicU64::new(0),
             unsent_bytes: AtomicU64::new(0),
@@ -108,7 +118,7 @@ impl Memory {
         let max = limit
             .saturating_sub(state_bytes)
             .max(limit / RESPONSES_DIVISOR);
-        let max = max.saturating_sub(self.0.taken_bytes.load(Relaxed));
+        let max = max.saturating_sub(self.taken_bytes() + self.0.loans.lent_bytes());
         let add = |reserved: u64| {
             let sum = reserved.saturating_add(bytes);
             (reserved == 0 || sum <= max).then_some(sum)
@@ -166,6 +176,11 @@ impl Memory {
             sending.retain(WeakSteps::is_open);
         }
         sending.push(steps.downgrade());
+    }
+
+    /// Returns the buffers in which a connection gets this part of a response.
+    pub fn hand_over(&self, part: Bytes) -> impl Iterator<Item = Bytes> + use<> {
+        self.0.loans.hand_over(part)
     }
 
     fn discard_idle(&self) {

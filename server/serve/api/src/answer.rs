@@ -1,7 +1,7 @@
 //! Responses of the KV service. Large ones are read on other threads, and encoded in steps while the
 //! client reads them.
 
-use futures_util::stream;
+use futures_util::{TryStreamExt as _, stream};
 use quorate_core::{
     Error,
     kv::KeyValue,
@@ -301,8 +301,8 @@ pub(super) async fn steps(
     let is_slow = effort.is_long && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
     // The first reservation did not include the values that are read from value files, so a read or a watch reserves
     // again. A write skips this step, because it has been applied already and must not fail for lack of memory.
-    // One large value can go to thousands of watchers at once, so a watch also reserves if it has few events.
-    let has_large_values = effort.is_watch && encoding.stored_bytes_max() > WHOLE_BYTES_MAX;
+    // One large value can go to thousands of clients at once, so a response with such a value reserves even if it has few keys.
+    let has_large_values = encoding.stored_bytes_max() > WHOLE_BYTES_MAX;
     if encoding.has_references()
         && !effort.is_write
         && (effort.memory.take().is_some() || has_large_values)
@@ -328,7 +328,9 @@ pub(super) async fn steps(
         let part = step.complete(&rest.2).await.map_err(ApiError::from)?;
         Ok(Some((part, rest)))
     });
-    let steps = Steps::new(bytes, is_slow, parts);
+    let lender = memory.clone();
+    let parts = parts.map_ok(move |part| stream::iter(lender.hand_over(part).map(Ok::<_, Status>)));
+    let steps = Steps::new(bytes, is_slow, parts.try_flatten());
     memory.note(&steps);
     Ok(steps)
 }
