@@ -4,6 +4,7 @@
 // and p99 in microseconds, and its own CPU time in seconds. Any failed request ends it.
 //
 // With -work=service, for `ci/conditions`, it counts failures instead, and uses no TLS; see measureService.
+// With -work=fleet, for `ci/bench fleet`, each caller is a client of its own; see runFleet.
 package main
 
 import (
@@ -33,7 +34,7 @@ const (
 )
 
 var (
-	work       = flag.String("work", "put", "put, get, list, txn or service")
+	work       = flag.String("work", "put", "put, get, list, txn, service or fleet")
 	clients    = flag.Int("clients", 1, "number of callers")
 	valueBytes = flag.Int("value-bytes", 256, "size of a value")
 	rate       = flag.Float64("rate", 0, "requests per second of all callers; 0 is as many as possible")
@@ -120,8 +121,12 @@ func cpuTime() time.Duration {
 
 func main() {
 	flag.Parse()
-	if *work == "service" {
+	switch *work {
+	case "service":
 		measureService()
+		return
+	case "fleet":
+		runFleet()
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), *warmup+*duration+patience)

@@ -1,17 +1,20 @@
 //! Clients that make much work for a server with few and small requests.
 
+mod connection;
 mod crowds;
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use clap::ValueEnum;
 use futures_util::future::{join_all, try_join_all};
-use h2::{
-    SendStream,
-    client::{ResponseFuture, SendRequest},
-};
-use http::Request;
+use h2::client::ResponseFuture;
 use prost::Message;
 use quorate_proto::etcdserverpb::{
     AuthenticateRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp,
@@ -23,6 +26,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::v3electionpb::LeaderRequest;
 use tokio::{io::AsyncWriteExt as _, net::TcpStream, time::sleep};
 
+use self::connection::{Connection, finish, send};
 use crate::{LoadError, background::Background, channel::BoxError, data};
 
 /// What the clients do. Each needs only one thread and little memory.
@@ -46,6 +50,8 @@ pub enum Attack {
     ResumingWatchers,
     /// A delete of 7,000 keys for 700 watchers that do not read.
     WatchedDelete,
+    /// 300 watchers of large values that do not read, and one watcher of other keys that reads.
+    StalledWatchers,
     /// Thousands of small pages of all keys at a time.
     SmallPages,
     /// Puts that return previous values of 1 MB. The responses are not read.
@@ -70,6 +76,21 @@ pub enum Attack {
     WrongPasswords,
     /// Requests with tokens that seem to be issued in the future. Needs authentication.
     FutureTokens,
+}
+
+/// Counts the failed requests of the crowds, which are ordinary clients. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub struct Failures(Arc<AtomicU64>);
+
+impl Failures {
+    /// The number of failures so far.
+    pub fn count(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+
+    fn note<E>(&self, result: Result<(), E>) {
+        self.0.fetch_add(result.is_err().into(), Relaxed);
+    }
 }
 
 /// Operations in a branch of a transaction, which is the limit of all servers.
@@ -118,12 +139,14 @@ impl Attack {
         matches!(self, Self::Leases | Self::LeasedKeys)
     }
 
-    /// Whether the server must stay within a small memory limit, and may refuse requests for that.
+    /// Whether the server gets a small memory limit.
     pub fn needs_memory_limit(self) -> bool {
-        matches!(
-            self,
-            Self::DeleteAtAlarm | Self::UnreadPuts | Self::LargePuts
-        )
+        self.may_be_refused() || matches!(self, Self::DeleteAtAlarm | Self::StalledWatchers)
+    }
+
+    /// Whether the server may refuse the requests in order to stay within its memory limit.
+    pub(crate) fn may_be_refused(self) -> bool {
+        matches!(self, Self::UnreadPuts | Self::LargePuts)
     }
 
     /// The most connections that the clients have.
@@ -132,6 +155,7 @@ impl Attack {
             Self::Connections => CONNECTIONS_MAX,
             Self::MetricsConnections => METRICS_CONNECTIONS,
             Self::SilentWatchers => SILENT_WATCHERS,
+            Self::StalledWatchers => crowds::STALLED_WATCHERS,
             _ => BUSY_CLIENTS,
         }
     }
@@ -141,8 +165,8 @@ impl Attack {
     ///
     /// # Errors
     /// Fails if there is no connection.
-    pub fn start(self, endpoint: &str) -> Result<Background, LoadError> {
-        let endpoint = endpoint.to_owned();
+    pub fn start(self, endpoint: &str, failures: &Failures) -> Result<Background, LoadError> {
+        let (endpoint, failures) = (endpoint.to_owned(), failures.clone());
         Background::start(async {
             let connected = Connection::open(&endpoint).await;
             let first = connected.map_err(LoadError::connect(&endpoint))?;
@@ -151,7 +175,7 @@ impl Attack {
                 loop {
                     if let Some(connection) = next.take() {
                         // The server may close the connection of such a client.
-                        let _ = self.run(connection, &endpoint).await;
+                        let _ = self.run(connection, &endpoint, &failures).await;
                     }
                     sleep(PAUSE).await;
                     next = Connection::open(&endpoint).await.ok();
@@ -161,7 +185,12 @@ impl Attack {
         })
     }
 
-    async fn run(self, mut connection: Connection, endpoint: &str) -> Result<(), BoxError> {
+    async fn run(
+        self,
+        mut connection: Connection,
+        endpoint: &str,
+        failures: &Failures,
+    ) -> Result<(), BoxError> {
         match self {
             Self::WideTransactions => connection.repeat("KV/Txn", &wide_txn()).await,
             Self::WideCompares => connection.repeat("KV/Txn", &wide_compares()).await,
@@ -173,22 +202,13 @@ impl Attack {
                 }
                 sleep(PATIENCE).await;
             },
-            Self::UnreadLists => {
-                let mut open = Vec::new();
-                while open.len() < UNREAD {
-                    if open.len() % UNREAD_ON_CONNECTION == 0 {
-                        connection = Connection::open(endpoint).await?;
-                    }
-                    let call = connection.call("KV/Range", &data::get_all(), None).await?;
-                    open.push((connection.clone(), call));
-                }
-                std::future::pending().await
-            }
+            Self::UnreadLists => leave_lists_unread(endpoint).await,
             Self::UnreadJson => request_json(endpoint).await,
             Self::SilentWatchers => watch_silently(endpoint).await,
-            Self::ResumingWatchers => crowds::resume_watchers(endpoint).await,
-            Self::WatchedDelete => crowds::delete_for_watchers(endpoint).await,
-            Self::SmallPages => crowds::read_pages(endpoint).await,
+            Self::ResumingWatchers => crowds::resume_watchers(endpoint, failures).await,
+            Self::WatchedDelete => crowds::delete_for_watchers(endpoint, failures).await,
+            Self::StalledWatchers => crowds::stall_watchers(endpoint, failures).await,
+            Self::SmallPages => crowds::read_pages(endpoint, failures).await,
             Self::UnreadPuts => crowds::leave_puts_unread(endpoint).await,
             Self::LargePuts => crowds::put_large_values(endpoint).await,
             Self::Leases => connection.grant_leases().await,
@@ -239,6 +259,18 @@ async fn keep_busy(endpoint: &str, method: &str, message: &impl Message) -> Resu
         }
     };
     try_join_all((0..BUSY_CLIENTS).map(repeat)).await.map(drop)
+}
+
+async fn leave_lists_unread(endpoint: &str) -> Result<(), BoxError> {
+    let mut open = Vec::new();
+    while open.len() < UNREAD {
+        let mut connection = Connection::open(endpoint).await?;
+        for _ in 0..UNREAD_ON_CONNECTION {
+            let call = connection.call("KV/Range", &data::get_all(), None).await?;
+            open.push((connection.clone(), call));
+        }
+    }
+    std::future::pending().await
 }
 
 fn untaken_delete() -> TxnRequest {
@@ -332,59 +364,7 @@ fn operation(request: Operation) -> RequestOp {
     }
 }
 
-/// An HTTP/2 connection without the usual conveniences. Clones share it.
-#[derive(Clone)]
-struct Connection(SendRequest<Bytes>);
-
-/// A call in progress. Dropping it cancels the call.
-struct Call {
-    response: ResponseFuture,
-    requests: SendStream<Bytes>,
-}
-
 impl Connection {
-    async fn open(endpoint: &str) -> Result<Self, BoxError> {
-        let stream = TcpStream::connect(endpoint).await?;
-        stream.set_nodelay(true)?;
-        // By default, h2 would end the attack after a hundred small responses that are not read.
-        let (connection, driver) = h2::client::Builder::new()
-            .data_frame_budget(usize::MAX)
-            .handshake(stream)
-            .await?;
-        tokio::spawn(async move {
-            let _ = driver.await;
-        });
-        Ok(Self(connection))
-    }
-
-    async fn call(
-        &mut self,
-        method: &str,
-        message: &impl Message,
-        token: Option<&str>,
-    ) -> Result<Call, BoxError> {
-        let mut call = self.begin(method, token).await?;
-        call.requests.send_data(data::frame(message), true)?;
-        Ok(call)
-    }
-
-    async fn begin(&mut self, method: &str, token: Option<&str>) -> Result<Call, BoxError> {
-        let package = if method.contains('.') {
-            ""
-        } else {
-            "etcdserverpb."
-        };
-        let mut request = Request::post(format!("http://server/{package}{method}"))
-            .header("content-type", "application/grpc")
-            .header("te", "trailers");
-        if let Some(token) = token {
-            request = request.header("token", token);
-        }
-        let mut ready = self.0.clone().ready().await?;
-        let (response, requests) = ready.send_request(request.body(())?, false)?;
-        Ok(Call { response, requests })
-    }
-
     /// Makes the same call again and again. Waits for the start of each response.
     async fn repeat(&mut self, method: &str, message: &impl Message) -> Result<(), BoxError> {
         loop {
@@ -454,23 +434,4 @@ impl Connection {
             sleep(PAUSE).await;
         }
     }
-}
-
-/// Waits for the end of a small response.
-async fn finish(response: ResponseFuture) -> Result<(), BoxError> {
-    let mut body = response.await?.into_body();
-    while body.data().await.transpose()?.is_some() {}
-    Ok(())
-}
-
-/// Sends data as fast as the server reads it.
-async fn send(stream: &mut SendStream<Bytes>, mut data: Bytes) -> Result<(), BoxError> {
-    while !data.is_empty() {
-        stream.reserve_capacity(data.len());
-        let capacity = std::future::poll_fn(|cx| stream.poll_capacity(cx)).await;
-        let capacity = capacity.ok_or("the stream has ended")??;
-        let next = data.split_to(capacity.min(data.len()));
-        stream.send_data(next, false)?;
-    }
-    Ok(())
 }

@@ -12,6 +12,9 @@ const TICKS_PER_S: f64 = 100.0;
 /// Positions of user and system time in `/proc/PID/stat`, counted after the command name.
 const PROCESS_TICKS: [usize; 2] = [11, 12];
 
+/// The same for the children of a process that have ended.
+const CHILDREN_TICKS: [usize; 2] = [13, 14];
+
 /// Positions of user, nice, system, irq, softirq and steal time in the first line of `/proc/stat`.
 /// Idle and iowait are left out.
 const BUSY_TICKS: [usize; 6] = [1, 2, 3, 6, 7, 8];
@@ -67,13 +70,18 @@ impl Usage {
 }
 
 fn cpu_s(pid: u32) -> f64 {
-    cpu_ticks(&read(&format!("/proc/{pid}/stat"))) / TICKS_PER_S
+    cpu_ticks(&read(&format!("/proc/{pid}/stat")), &PROCESS_TICKS) / TICKS_PER_S
 }
 
-fn cpu_ticks(stat: &str) -> f64 {
+/// Returns the CPU time of all processes that this one has started, and whose end it has seen.
+pub(crate) fn ended_children_cpu_s() -> f64 {
+    cpu_ticks(&read("/proc/self/stat"), &CHILDREN_TICKS) / TICKS_PER_S
+}
+
+fn cpu_ticks(stat: &str, places: &[usize]) -> f64 {
     // The command name is in parentheses and may contain any character.
     let behind_name = stat.rsplit(") ").next().unwrap_or_default();
-    numbers(behind_name, &PROCESS_TICKS)
+    numbers(behind_name, places)
 }
 
 fn machine_cpu_s() -> f64 {
@@ -147,8 +155,8 @@ mod tests {
     #[test]
     fn parses_cpu_times_after_any_command_name() {
         let stat = "42 (a ) b) S 1 42 42 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 4 0 77 1000 25";
-        assert_eq!(cpu_ticks(stat), 300.0);
-        assert_eq!(cpu_ticks(""), 0.0);
+        assert_eq!(cpu_ticks(stat, &PROCESS_TICKS), 300.0);
+        assert_eq!(cpu_ticks("", &PROCESS_TICKS), 0.0);
     }
 
     #[test]

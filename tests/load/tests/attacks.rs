@@ -9,7 +9,11 @@ use std::{
 };
 
 use clap::ValueEnum as _;
-use quorate_load::{Load, Workload, attack::Attack, call, run, run_while};
+use quorate_load::{
+    Load, Workload,
+    attack::{Attack, Failures},
+    call, run, run_while,
+};
 
 use self::member::start;
 
@@ -61,7 +65,7 @@ fn other_clients_are_served_during_attacks() {
         };
         let outcome = run_while(&target, &load(workload), |timeline| {
             let (attacked, _) = timeline.disturb(|| {
-                let _clients = attack.start(endpoint)?;
+                let _clients = attack.start(endpoint, &Failures::default())?;
                 thread::sleep(DURATION);
                 let deadline = Instant::now() + SERVED_LIMIT;
                 while timeline.disturbed_operations() == 0 && Instant::now() < deadline {

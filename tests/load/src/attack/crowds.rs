@@ -1,20 +1,34 @@
 //! Very many clients that do the same thing at once.
 
-use futures_util::future::try_join_all;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
 use prost::Message;
 use quorate_proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest,
+    WatchResponse,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::{BUSY_CLIENTS, Call, Connection, Operation, PAUSE, TXN_OPS, finish, operation};
+use super::{
+    BUSY_CLIENTS, Failures, Operation, PAUSE, TXN_OPS,
+    connection::{Call, Connection, Responses, finish, succeed},
+    operation,
+};
 use crate::{channel::BoxError, data};
 
 const RESUMING_WATCHERS: u64 = 1_000;
 const DELETE_WATCHERS: usize = 700;
 const DELETED_KEYS: usize = 7_000;
+pub(super) const STALLED_WATCHERS: usize = 300;
 const PAGES: usize = 8_000;
 const PAGE_KEYS: i64 = 10;
+
+/// The size of the values that the stalled watchers and their neighbour get.
+const WATCHED_BYTES: usize = 1_000_000;
+
+/// A watcher has failed if its event takes longer. The attack must last longer than that.
+const EVENT_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The numbers of puts, and the sizes of their values.
 const UNREAD_PUTS: (usize, usize) = (300, 1_000_000);
@@ -39,8 +53,25 @@ async fn begin_all<M: Message>(
     Ok(calls)
 }
 
-/// Each stream watches one key from the first revision on, and waits until the server has answered.
-pub(super) async fn resume_watchers(endpoint: &str) -> Result<(), BoxError> {
+async fn next_events(responses: &mut Responses) -> Result<(), BoxError> {
+    while responses.next::<WatchResponse>().await?.events.is_empty() {}
+    Ok(())
+}
+
+async fn in_time(events: impl Future<Output = Result<(), BoxError>>) -> Result<(), BoxError> {
+    timeout(EVENT_PATIENCE, events).await?
+}
+
+fn watch_prefix(prefix: &'static str) -> WatchRequest {
+    WatchRequest::from(WatchCreateRequest {
+        key: format!("{prefix}/").into(),
+        range_end: format!("{prefix}0").into(),
+        ..Default::default()
+    })
+}
+
+/// Each stream watches one key from the first revision on, and waits for its first event.
+pub(super) async fn resume_watchers(endpoint: &str, failures: &Failures) -> Result<(), BoxError> {
     let watch = |number| {
         WatchRequest::from(WatchCreateRequest {
             key: data::key(number, data::KEY_BYTES),
@@ -49,14 +80,20 @@ pub(super) async fn resume_watchers(endpoint: &str) -> Result<(), BoxError> {
         })
     };
     let calls = begin_all(endpoint, "Watch/Watch", (0..RESUMING_WATCHERS).map(watch)).await?;
-    let open = try_join_all(calls.into_iter().map(|call| call.response)).await?;
+    let resume = async |call: Call| {
+        let events = async { next_events(&mut Responses::of(call.response).await?).await };
+        failures.note(in_time(events).await);
+    };
+    join_all(calls.into_iter().map(resume)).await;
     sleep(50 * PAUSE).await;
-    drop(open);
     Ok(())
 }
 
 /// The watchers do not read. Each of them gets one response with all deleted keys.
-pub(super) async fn delete_for_watchers(endpoint: &str) -> Result<(), BoxError> {
+pub(super) async fn delete_for_watchers(
+    endpoint: &str,
+    failures: &Failures,
+) -> Result<(), BoxError> {
     let mut writer = Connection::open(endpoint).await?;
     let put = |number| {
         operation(Operation::RequestPut(PutRequest {
@@ -76,24 +113,61 @@ pub(super) async fn delete_for_watchers(endpoint: &str) -> Result<(), BoxError> 
         range_end: "attack0".into(),
         prev_kv: false,
     };
-    let watch = WatchRequest::from(WatchCreateRequest {
-        key: delete.key.clone(),
-        range_end: delete.range_end.clone(),
-        ..Default::default()
-    });
-    let watches = std::iter::repeat_n(watch, DELETE_WATCHERS);
+    let watches = std::iter::repeat_n(watch_prefix("attack"), DELETE_WATCHERS);
     let mut calls = begin_all(endpoint, "Watch/Watch", watches).await?;
     let _created = try_join_all(calls.iter_mut().map(|call| &mut call.response)).await?;
-    finish(writer.call("KV/DeleteRange", &delete, None).await?.response).await?;
+    let deleted = writer.call("KV/DeleteRange", &delete, None).await?;
+    failures.note(succeed(deleted.response).await);
     std::future::pending().await
 }
 
-pub(super) async fn read_pages(endpoint: &str) -> Result<(), BoxError> {
+/// The responses of the stalled watchers use up the memory. Their neighbour watches other keys, and must get its events.
+pub(super) async fn stall_watchers(endpoint: &str, failures: &Failures) -> Result<(), BoxError> {
+    let watch = async |prefix| {
+        let mut connection = Connection::open(endpoint).await?;
+        let mut call = connection.begin("Watch/Watch", None).await?;
+        (call.requests).send_data(data::frame(&watch_prefix(prefix)), false)?;
+        let mut responses = Responses::of(call.response).await?;
+        let _created: WatchResponse = responses.next().await?;
+        Ok::<_, BoxError>((call.requests, responses))
+    };
+    let (mut writer, value) = (
+        Connection::open(endpoint).await?,
+        data::value(WATCHED_BYTES),
+    );
+    let mut put = async |key: &'static str| {
+        let put = PutRequest {
+            key: key.into(),
+            value: value.clone(),
+            ..Default::default()
+        };
+        succeed(writer.call("KV/Put", &put, None).await?.response).await
+    };
+    let (mut neighbour, mut stalled) = (watch("other").await?, Vec::new());
+    while stalled.len() < STALLED_WATCHERS {
+        stalled.push(watch("attack").await?);
+    }
+    loop {
+        failures.note(put("attack/key").await);
+        failures.note(put("other/key").await);
+        let events = in_time(next_events(&mut neighbour.1)).await;
+        if events.is_err() {
+            neighbour = watch("other").await?;
+        }
+        failures.note(events);
+        sleep(5 * PAUSE).await;
+    }
+}
+
+pub(super) async fn read_pages(endpoint: &str, failures: &Failures) -> Result<(), BoxError> {
     let page = RangeRequest {
         limit: PAGE_KEYS,
         ..data::get_all()
     };
-    finish_all(begin_all(endpoint, "KV/Range", std::iter::repeat_n(page, PAGES)).await?).await
+    let calls = begin_all(endpoint, "KV/Range", std::iter::repeat_n(page, PAGES)).await?;
+    let read = async |call: Call| failures.note(succeed(call.response).await);
+    join_all(calls.into_iter().map(read)).await;
+    Ok(())
 }
 
 /// The previous values are put beforehand, so the requests themselves are small.
@@ -111,7 +185,9 @@ pub(super) async fn leave_puts_unread(endpoint: &str) -> Result<(), BoxError> {
 }
 
 pub(super) async fn put_large_values(endpoint: &str) -> Result<(), BoxError> {
-    finish_all(begin_all(endpoint, "KV/Put", puts(LARGE_PUTS.0, LARGE_PUTS.1)).await?).await
+    let calls = begin_all(endpoint, "KV/Put", puts(LARGE_PUTS.0, LARGE_PUTS.1)).await?;
+    join_all(calls.into_iter().map(|call| finish(call.response))).await;
+    Ok(())
 }
 
 fn puts(count: usize, value_bytes: usize) -> impl Iterator<Item = PutRequest> {
@@ -121,9 +197,4 @@ fn puts(count: usize, value_bytes: usize) -> impl Iterator<Item = PutRequest> {
         value: value.clone(),
         ..Default::default()
     })
-}
-
-async fn finish_all(calls: Vec<Call>) -> Result<(), BoxError> {
-    let finished = calls.into_iter().map(|call| finish(call.response));
-    try_join_all(finished).await.map(drop)
 }

@@ -10,7 +10,7 @@ use crate::{LoadError, call::call, data};
 
 /// The memory of a small container, and the default of `--memory-limit` in it.
 pub(super) const CONTAINER_BYTES: u64 = 256 << 20;
-pub(super) const MEMORY_LIMIT: &str = "--memory-limit=201326592";
+pub(super) const MEMORY_LIMIT_BYTES: u64 = CONTAINER_BYTES / 4 * 3;
 
 /// Quorate raises its alarm before it has this many keys. etcd has no limit for memory, and stores all of them.
 const KEYS_MAX: u64 = 1_000_000;

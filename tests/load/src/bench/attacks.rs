@@ -15,8 +15,8 @@ use super::{
     cluster::Cluster,
     gauges::Gauges,
     results::{
-        BEFORE, DISTURBED_OVER_QUIET, DISTURBED_P99, EXCESS, FAILED_PROBES, FILES, PEAK, QUIET_P99,
-        SETTLED, Section, THREADS,
+        BEFORE, DISTURBED_OVER_QUIET, DISTURBED_P99, EXCESS, FAILED, FAILED_PROBES, FILES, PEAK,
+        QUIET_P99, SETTLED, Section, THREADS,
     },
     suite::Cell,
     trial::{SETTLE, Trial, load_keys, megabytes},
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Load, LoadError, Workload,
-    attack::{Attack, LEASE_TTL_S},
+    attack::{Attack, Failures, LEASE_TTL_S},
     background::raise_file_limit,
     call::{self, Call},
     poll::poll,
@@ -40,14 +40,20 @@ const CLIENTS: usize = 16;
 const PUTS_PER_S: f64 = 200.0;
 const LOGINS_PER_S: f64 = 2.0;
 
-/// Duration of each attack.
+/// Duration of most attacks, and of the quiet time before each one.
 const ATTACK: Duration = Duration::from_secs(5);
+
+/// Duration of the attacks in which a watcher has time to fail.
+const LONG_ATTACK: Duration = Duration::from_secs(15);
 
 /// If fewer requests were answered, the others took at least as long as the attack.
 const ANSWERED_MIN: f64 = 0.95;
 
 /// Open files of a server whose connections are used up.
 const FILES_MAX: u64 = 1_000;
+
+/// Enough for the values that an attack can put in its time.
+const VALUE_FILES_MAX: usize = 200;
 
 /// For attacks that store data.
 const QUOTA: &str = "--quota-backend-bytes=64000000";
@@ -86,6 +92,7 @@ fn title(attack: Attack) -> &'static str {
         Attack::SilentWatchers => "100 watchers of all revisions that do not read",
         Attack::ResumingWatchers => "1,000 watchers that resume from the first revision",
         Attack::WatchedDelete => "a delete of 7,000 keys for 700 watchers that do not read",
+        Attack::StalledWatchers => "300 watchers that do not read, beside one that does",
         Attack::SmallPages => "8,000 pages of 10 keys at a time",
         Attack::UnreadPuts => "300 puts whose previous values of 1 MB are not read",
         Attack::LargePuts => "400 puts of 500 kB at a time",
@@ -109,10 +116,11 @@ fn prepare(trial: &Trial<'_>, attack: Attack, metrics: &Port) -> Result<Cluster,
         _ => trial.start(1)?,
     };
     let metrics = format!("--listen-metrics-urls=http://{}", metrics.addr());
+    let memory_limit = format!("--memory-limit={}", alarm::MEMORY_LIMIT_BYTES);
     let flag = match attack {
         Attack::MetricsConnections => Some(metrics.as_str()),
         _ if attack.needs_memory_limit() => {
-            Some(alarm::MEMORY_LIMIT).filter(|_| !trial.program.is_etcd())
+            Some(memory_limit.as_str()).filter(|_| !trial.program.is_etcd())
         }
         _ => attack.reaches_quota().then_some(QUOTA),
     };
@@ -130,12 +138,12 @@ fn prepare(trial: &Trial<'_>, attack: Attack, metrics: &Port) -> Result<Cluster,
 }
 
 /// Lets the clients of an attack run for a while, or until they have deleted the keys.
-fn strike(attack: Attack, endpoint: &str) -> Result<(), LoadError> {
-    let (_clients, began) = (attack.start(endpoint)?, Instant::now());
+fn strike(attack: Attack, endpoint: &str, failures: &Failures) -> Result<(), LoadError> {
+    let (_clients, began) = (attack.start(endpoint, failures)?, Instant::now());
     if attack == Attack::DeleteAtAlarm {
         alarm::empty(endpoint, KEYS)?;
     }
-    thread::sleep(ATTACK.saturating_sub(began.elapsed()));
+    thread::sleep(duration(attack).saturating_sub(began.elapsed()));
     Ok(())
 }
 
@@ -153,16 +161,44 @@ fn settle(cluster: &Cluster, attack: Attack, before: u64) -> Result<u64, LoadErr
     Ok(released.unwrap_or_else(|_| cluster.resident_bytes()))
 }
 
-fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
-    let metrics = Port::reserve().map_err(LoadError::system("find a free port"))?;
-    let cluster = prepare(trial, attack, &metrics)?;
-    let target = cluster.target();
-    let (workload, rate) = match attack {
+/// A member keeps its value files open. With little memory, each one has only a few megabytes.
+fn value_files(attack: Attack) -> usize {
+    match attack.may_be_refused() || attack == Attack::StalledWatchers {
+        true => VALUE_FILES_MAX,
+        false => 0,
+    }
+}
+
+fn duration(attack: Attack) -> Duration {
+    match attack {
+        Attack::ResumingWatchers | Attack::StalledWatchers => LONG_ATTACK,
+        _ => ATTACK,
+    }
+}
+
+fn peak_bytes_max(attack: Attack) -> u64 {
+    match attack {
+        _ if attack.may_be_refused() => alarm::MEMORY_LIMIT_BYTES,
+        _ if attack.needs_memory_limit() => alarm::CONTAINER_BYTES,
+        _ => u64::MAX,
+    }
+}
+
+/// The workload of the other client, and its requests per second.
+fn bystander(attack: Attack) -> (Workload, f64) {
+    match attack {
         _ if attack.needs_auth() => (Workload::Login, LOGINS_PER_S),
         _ if attack.reaches_quota() => (Workload::Range, PUTS_PER_S),
         Attack::DeleteAtAlarm => (Workload::Range, PUTS_PER_S),
         _ => (Workload::Put, PUTS_PER_S),
-    };
+    }
+}
+
+fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
+    let metrics = Port::reserve().map_err(LoadError::system("find a free port"))?;
+    let cluster = prepare(trial, attack, &metrics)?;
+    let target = cluster.target();
+    let (workload, rate) = bystander(attack);
     let (endpoint, probed) = match attack {
         Attack::MetricsConnections => (metrics.addr().to_string(), Some(metrics.addr())),
         Attack::Connections => (cluster.endpoint(), cluster.endpoint().parse().ok()),
@@ -178,25 +214,24 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
         keys: KEYS,
         ..trial.timed(Load::new(workload, CLIENTS))
     };
+    let failures = Failures::default();
     let (outcome, gauges) = Gauges::during(target.pids[0], probed, || {
         run_while(&target, &load, |timeline| {
             thread::sleep(ATTACK);
-            timeline.disturb(|| strike(attack, &endpoint)).0
+            timeline.disturb(|| strike(attack, &endpoint, &failures)).0
         })
     });
     let outcome = outcome?;
     trial.check(trial.title, &outcome);
     let peak = usage::peak_bytes(target.pids[0]);
     let settled = settle(&cluster, attack, before)?;
-    let mut excess = gauges.share_of_bounds(attack.connections());
-    if attack.needs_memory_limit() {
-        excess = excess.max(peak as f64 / alarm::CONTAINER_BYTES as f64);
-    }
+    let excess = gauges.share_of_bounds(attack.connections() + value_files(attack));
+    let excess = excess.max(peak as f64 / peak_bytes_max(attack) as f64);
     let quiet = outcome.quiet.quantile_us(0.99);
     let attacked = &outcome.disturbed;
-    let expected = rate * ATTACK.as_secs_f64();
+    let expected = rate * duration(attack).as_secs_f64();
     let disturbed = match (attacked.operations() as f64) < ANSWERED_MIN * expected {
-        true => attacked.max_us().max(ATTACK.as_micros() as f64),
+        true => attacked.max_us().max(duration(attack).as_micros() as f64),
         false => attacked.quantile_us(0.99),
     };
     let sample = [
@@ -209,6 +244,7 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
         (THREADS, gauges.peaks[0] as f64),
         (FILES, gauges.peaks[1] as f64),
         (EXCESS, excess),
+        (FAILED, (failures.count() + attacked.errors) as f64),
         (FAILED_PROBES, gauges.failed_probes as f64),
     ];
     trial.add(Section::Attack, trial.title, &sample);

@@ -65,12 +65,12 @@ impl Gauges {
         })
     }
 
-    /// The larger of the peaks, each divided by its bound. The attack has this many connections.
-    pub(super) fn share_of_bounds(&self, connections: usize) -> f64 {
+    /// The larger of the peaks, each divided by its bound. The connections and the values of the attack need `files`.
+    pub(super) fn share_of_bounds(&self, files: usize) -> f64 {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let further = FURTHER_MAX + FURTHER_PER_WORKER * cores.min(WORKERS_MAX);
         let threads = self.peaks[0] as f64 / (self.before[0] + further) as f64;
-        threads.max(self.peaks[1] as f64 / (self.before[1] + further + connections) as f64)
+        threads.max(self.peaks[1] as f64 / (self.before[1] + further + files) as f64)
     }
 }
 

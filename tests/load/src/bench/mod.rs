@@ -14,6 +14,7 @@ mod crowd;
 mod delay;
 mod dns;
 mod failover;
+mod fleet;
 mod gauges;
 mod go_client;
 mod history;
@@ -50,7 +51,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `conditions`, `consul`, `dns`, `go-client`, `largest`, `leases`, `soak`, `turns` and those with large values]
+    /// Workloads [default: all but `attacks`, `conditions`, `consul`, `dns`, `fleet`, `go-client`, `largest`, `leases`, `soak`, `turns` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -68,7 +69,7 @@ pub struct Options {
     /// Numbers of clients, instead of the defaults of each workload
     #[arg(long, value_delimiter = ',')]
     clients: Vec<usize>,
-    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot`, `wide-read`, `leases` and `largest`
+    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot`, `wide-read`, `fleet`, `leases` and `largest`
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
     /// Time to live in `leases`, in seconds; all must be granted and renewed within it
@@ -122,7 +123,7 @@ pub struct Options {
     /// The binary of Consul, for `consul` and `dns`
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
-    /// The binary of `tests/etcd/go-load`, for `conditions`, and with `--tls` for `go-client`
+    /// The binary of `tests/etcd/go-load`, for `conditions` and `fleet`, and with `--tls` for `go-client`
     #[arg(long, value_name = "PATH")]
     go_load: Option<PathBuf>,
     /// The reason to print if there is no `--peer`

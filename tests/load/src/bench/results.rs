@@ -10,6 +10,10 @@ pub(super) const PUTS: Metric = "puts";
 pub(super) const P50: Metric = "p50 µs";
 pub(super) const P99: Metric = "p99 µs";
 pub(super) const CPU: Metric = "CPU µs/op";
+pub(super) const CPU_TOTAL: Metric = "CPU s";
+pub(super) const LOST_EVENTS: Metric = "clients that lost an event";
+pub(super) const LOST_SESSIONS: Metric = "lost sessions";
+pub(super) const FAILED: Metric = "failed requests";
 pub(super) const WRITTEN: Metric = "written B/op";
 pub(super) const RESIDENT: Metric = "RSS MB";
 pub(super) const LOADED_KEYS: Metric = "load, keys/s";
@@ -53,10 +57,10 @@ pub(super) const NEW_MEMBER: Metric = "new member, s";
 
 /// The numbers that `go-load -work=service` prints, in its order.
 pub(super) const CONDITIONS: [Metric; 6] = [
-    "failed requests",
+    FAILED,
     "longest gap of writes, s",
     "longest delay of an event, s",
-    "lost sessions",
+    LOST_SESSIONS,
     "leader changes",
     "writes/s",
 ];

@@ -3,8 +3,8 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, dns, failover, go_client, history, large, largest, leases, meanwhile, members,
-    million,
+    attacks, crowd, dns, failover, fleet, go_client, history, large, largest, leases, meanwhile,
+    members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot, soak,
     trial::{Trial, load_keys, megabytes},
@@ -39,6 +39,8 @@ pub(super) enum Suite {
     Connect,
     /// The official Go client with TLS, on one member and on three, beside the current etcd
     GoClient,
+    /// 10,000 Go clients with a watcher and a session each: a rolling restart, a killed leader and a compaction
+    Fleet,
     /// A million keys: load time, memory, disk usage, restart time
     Million,
     /// Restart time after a million keys were written twice and the server was killed
@@ -137,6 +139,7 @@ impl Suite {
                     | Self::Turns
                     | Self::Conditions
                     | Self::GoClient
+                    | Self::Fleet
             )
         };
         all.filter(|suite| !is_long(suite)).collect()
@@ -168,6 +171,7 @@ impl Suite {
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
             Self::Soak => return single(soak::TITLE, soak::measure),
             Self::GoClient => return go_client::cells(),
+            Self::Fleet => return fleet::cells(clients),
             Self::Dns => return dns_cells(),
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),
             Self::Attacks => return attacks::cells(&[]),

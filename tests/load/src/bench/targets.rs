@@ -4,9 +4,10 @@ use super::{
     crowd, dns, failover, go_client, history, large, leases, meanwhile, members, million,
     results::{
         ANONYMOUS_AFTER_RESTART, BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX,
-        DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, EXCESS, FAILED_PROBES,
-        FILES, LATE, LIST_AGAIN, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK, PEAK_GROWTH,
-        QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side, THREADS, WRITTEN_TOTAL,
+        DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, EXCESS, FAILED,
+        FAILED_PROBES, FILES, LATE, LIST_AGAIN, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK,
+        PEAK_GROWTH, QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side, THREADS,
+        WRITTEN_TOTAL,
     },
     snapshot,
 };
@@ -108,9 +109,11 @@ pub(super) fn attacks(results: &Results) -> Vec<Vec<String>> {
         let (before, peak, settled) = (median(BEFORE)?, median(PEAK)?, median(SETTLED)?);
         let is_served = median(DISTURBED_OVER_QUIET)? <= ATTACKED_OVER_QUIET_MAX
             || over_peer.is_some_and(|ratio| ratio <= ATTACKED_OVER_PEER_MAX);
+        let failed_at_peer = row.spread(FAILED, Side::Peer).map_or(0.0, |it| it.median);
         let verdict = match (is_served, settled <= SETTLED_MAX) {
             _ if median(EXCESS)? > 1.0 => "**exceeds a bound**",
             _ if median(FAILED_PROBES)? > 0.0 => "**fails probes**",
+            _ if median(FAILED)? > failed_at_peer => "**fails requests**",
             (true, true) => "ok",
             (false, _) => "**slow**",
             (true, false) => "**keeps memory**",
