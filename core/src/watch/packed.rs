@@ -67,8 +67,8 @@ impl Packer {
     }
 
     /// Holds the lock of the revision during `pack`, so that watchers that wake together do not pack the same revision.
-    /// Each revision has its own lock. A small revision is packed on a thread that serves connections, and that thread
-    /// must not wait while a large revision is packed.
+    /// The events of each revision are packed under a separate lock. With one lock for all revisions, a thread that serves
+    /// connections could wait for a long time while another thread packs a revision with very many events.
     fn share(&self, key: (i64, bool), pack: impl FnOnce() -> Vec<Packed>) -> Arc<Vec<Packed>> {
         let slot = {
             let mut known = lock(&self.0);

@@ -39,7 +39,7 @@ const RESPONSES_DIVISOR: u64 = 4;
 const REQUESTS_DIVISOR: u64 = 8;
 const REQUESTS_BYTES_MIN: u64 = 16 << 20;
 
-/// The part of the limit that connections may hold in large buffers (1/16).
+/// Connections may hold 1/16 of `--memory-limit` in large buffers that their clients have not read yet.
 const LOANS_DIVISOR: u64 = 16;
 
 /// The part of `--memory-limit` that the state does not need. Clones share it.

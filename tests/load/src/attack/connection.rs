@@ -1,4 +1,4 @@
-//! Calls over plain HTTP/2, so that a client decides what it reads.
+//! Makes gRPC calls directly with the `h2` crate, so that an attack can leave responses unread.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use h2::{

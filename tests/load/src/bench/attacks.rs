@@ -161,7 +161,8 @@ fn settle(cluster: &Cluster, attack: Attack, before: u64) -> Result<u64, LoadErr
     Ok(released.unwrap_or_else(|_| cluster.resident_bytes()))
 }
 
-/// A member keeps its value files open. With little memory, each one has only a few megabytes.
+/// Returns how many value files the attack may add to the open files of the member. A member keeps all value files open,
+/// and with a small `--memory-limit`, each file holds only a few megabytes.
 fn value_files(attack: Attack) -> usize {
     match attack.may_be_refused() || attack == Attack::StalledWatchers {
         true => VALUE_FILES_MAX,

@@ -63,7 +63,8 @@ fn measure(trial: &mut Trial<'_>, clients: usize) -> Result<(), LoadError> {
         trial.add(Section::Crowd, &format!("{}, {name}", trial.title), &sample);
         Ok::<_, LoadError>(())
     };
-    // Most watchers have had no event since then, so they resume from before these changes.
+    // These writes make the history long. Nine in ten watchers get no event afterwards, so after a restart they resume from a
+    // revision before all of these writes.
     load_keys(&cluster.target(), keys)?;
     moment("a rolling restart", &mut cluster, |cluster| {
         (0..MEMBERS).try_for_each(|member| restart(cluster, member, Signal::TERM))

@@ -65,7 +65,8 @@ impl Gauges {
         })
     }
 
-    /// The larger of the peaks, each divided by its bound. The connections and the values of the attack need `files`.
+    /// Divides the peak of threads and the peak of open files by their bounds, and returns the larger result. `files` is the
+    /// number of further open files that the attack justifies, for its connections and for value files.
     pub(super) fn share_of_bounds(&self, files: usize) -> f64 {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let further = FURTHER_MAX + FURTHER_PER_WORKER * cores.min(WORKERS_MAX);

@@ -1,8 +1,10 @@
 //! Limits the large buffers that connections hold.
 //!
-//! A connection keeps up to two parts of a response until the client reads them, and nothing can take those parts back.
-//! A part with a large value is as large as that value. So only some large parts are *lent* to connections. The others
-//! are handed over in small copies, and stay with their response, where they count and can be discarded.
+//! hyper keeps up to two parts of a response until the client reads them, and the member cannot free those parts. A part
+//! that contains a value of 1 MB occupies 1 MB. So the member *lends* only a limited number of bytes to hyper in large parts.
+//!
+//! Beyond that limit, the large part stays with its response, and hyper gets one small copy after the other. The large part
+//! then counts against `--memory-limit`, and the member can discard the response if the client does not read.
 
 use std::{
     iter,

@@ -25,8 +25,8 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(50);
 /// Time limit for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often the survey reconnects to a peer URL at which the wrong member answers. The URL may point to the right member
-/// by now, but an open connection stays with the wrong member.
+/// If the wrong member answers at a peer URL, this member reconnects after this time. DNS may have been corrected meanwhile,
+/// but the open connection would still lead to the wrong member.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a forced start waits for a member that has accepted its connection.
