@@ -1,7 +1,7 @@
 //! Members without a quorum. They must report that they have no leader; otherwise clients that
 //! require a leader would wait forever instead of trying another member.
 
-use std::time::Duration;
+use std::{cell::Cell, path::Path, time::Duration};
 
 use quorate_proto::etcdserverpb::LeaseKeepAliveRequest;
 use tonic::Code;
@@ -31,13 +31,7 @@ fn leader_without_a_quorum_reports_no_leader() {
 #[test]
 fn calls_that_require_a_leader_are_accepted_while_it_is_replaced() {
     run(async |directory| {
-        let mut cluster = Cluster::start(&directory, 3, FAST).await;
-        for member in &mut cluster.members {
-            assert!(member.stop().await.success());
-            member.add_flags(&["--election-timeout=50000"]);
-            member.start();
-            member.serves().await;
-        }
+        let mut cluster = start_with_long_timeout(&directory).await;
         let leader = cluster.leader().await;
         let (left, other) = ((leader + 1) % 3, (leader + 2) % 3);
         let strict = cluster.members[left].client().requiring_leader();
@@ -56,6 +50,48 @@ fn calls_that_require_a_leader_are_accepted_while_it_is_replaced() {
         keep_alives.expect("a stream of keep-alives");
         strict.local("k").await.expect("a read");
     });
+}
+
+#[test]
+fn a_leader_that_hands_over_stays_healthy_and_accepts_calls_that_require_a_leader() {
+    run(async |directory| {
+        let cluster = start_with_long_timeout(&directory).await;
+        for _ in 0..10 {
+            let leader = cluster.leader().await;
+            let successor = cluster.members[(leader + 1) % 3].serves().await;
+            let successor = successor.header.expect("a header").member_id;
+            let client = cluster.members[leader].client().with_timeout(LIMIT);
+            let (strict, has_moved) = (client.requiring_leader(), Cell::new(false));
+            let hand_over = async {
+                client.move_leader(successor).await.expect("a hand-over");
+                has_moved.set(true);
+            };
+            let check = async {
+                while !has_moved.get() {
+                    let (head, body) = client.http_get("/health").await;
+                    assert_eq!(head, "HTTP/1.1 200 OK", "{body}");
+                }
+            };
+            let read = async {
+                while !has_moved.get() {
+                    strict.local("k").await.expect("a read");
+                }
+            };
+            tokio::join!(hand_over, check, read);
+        }
+    });
+}
+
+/// Starts three members whose election timeout does not pass during a test. The first election uses a short timeout.
+async fn start_with_long_timeout(directory: &Path) -> Cluster {
+    let mut cluster = Cluster::start(directory, 3, FAST).await;
+    for member in &mut cluster.members {
+        assert!(member.stop().await.success());
+        member.add_flags(&["--election-timeout=50000"]);
+        member.start();
+        member.serves().await;
+    }
+    cluster
 }
 
 /// Kills all members except `left`, checks its answers, and restarts one of the others.

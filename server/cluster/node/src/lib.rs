@@ -287,9 +287,9 @@ impl Node {
         self.consensus.leaders.current().leader
     }
 
-    /// Whether a leader has sent a message within the last election timeout. It may be gone or replaced.
-    pub fn has_just_heard_leader(&self) -> bool {
-        self.consensus.leaders.status().has_just_heard_leader
+    /// Whether there was a leader within the last election timeout, which may have been this member.
+    pub fn has_just_had_leader(&self) -> bool {
+        self.consensus.leaders.status().has_just_had_leader
     }
 
     /// Waits until clients should be served: when this member has caught up with its leader, has

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use quorate_node::{Aspect, Node};
+use quorate_runtime::clock;
 use serde_json::Value;
 
 use super::{TEXT, parameters, text_error};
@@ -57,6 +58,10 @@ fn raised_alarm(node: &Node, query: &str) -> Option<&'static str> {
 async fn unhealthy_because(node: &Node, serializable: bool) -> Option<String> {
     if serializable {
         return None;
+    }
+    // After a hand-over, the successor is usually elected within milliseconds. The read waits for that successor.
+    if node.leader().is_none() && node.has_just_had_leader() {
+        let _ = clock::timeout(node.election_timeout(), node.read_barrier()).await;
     }
     if let Some(trouble) = node.condition().unhealthy() {
         return Some(match trouble.aspect() {

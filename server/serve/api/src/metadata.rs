@@ -42,7 +42,7 @@ pub(super) fn check_at_learner<T>(
 /// for streams, because Go's client gives up a stream that is refused.
 fn counts_as_led(node: &Node) -> bool {
     let condition = node.condition();
-    (condition.has_leader() || node.has_just_heard_leader()) && !condition.cannot_follow()
+    (condition.has_leader() || node.has_just_had_leader()) && !condition.cannot_follow()
 }
 
 /// Returns the code for the errors whose code changed in etcd 3.6. A Go client recognizes them only with

@@ -97,6 +97,8 @@ pub(super) struct LeaderHistory {
     current: Option<MemberId>,
     /// When this member last had a leader, or its start.
     pub(super) had_leader_at: Instant,
+    /// When the last leader would have counted as lost if it had only fallen silent.
+    last_expiry: Option<Instant>,
     pub(super) changes: u64,
     pub(super) elections: VecDeque<Instant>,
 }
@@ -107,6 +109,7 @@ impl LeaderHistory {
             started_at: now,
             current: None,
             had_leader_at: now,
+            last_expiry: None,
             changes: 0,
             elections: VecDeque::new(),
         }
@@ -125,6 +128,12 @@ impl LeaderHistory {
             self.had_leader_at = cx.now;
         }
         self.current = leader;
+        self.last_expiry = cx.leader_expiry().or(self.last_expiry);
         cx.timers.set(Timer::LeaderChange, cx.leader_expiry());
+    }
+
+    /// Whether this member has heard a leader, or has led a majority itself, within the last election timeout.
+    pub(super) fn has_just_had_leader(&self, cx: &Context) -> bool {
+        cx.has_just_heard_leader() || self.last_expiry > Some(cx.now)
     }
 }

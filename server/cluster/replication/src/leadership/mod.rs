@@ -297,7 +297,7 @@ impl Machine {
             leader_expiry: cx.leader_expiry().filter(|_| !cx.is_sole_voter()),
             leader_changes: self.history.changes,
             elections: self.history.elections.clone(),
-            has_just_heard_leader: cx.has_just_heard_leader(),
+            has_just_had_leader: self.history.has_just_had_leader(cx),
             is_cut_off: self.leader_port.is_cut_off,
             stalls: self.stalls.get(),
             disk_slowness: self.disks.slowness(cx),

@@ -30,8 +30,8 @@ pub struct LeadershipStatus {
     pub leader_changes: u64,
     /// When the latest of these changes were, newest first. The first leader does not count.
     pub elections: VecDeque<Instant>,
-    /// Whether a leader has sent a message within the last election timeout. It may be gone or replaced.
-    pub has_just_heard_leader: bool,
+    /// Whether there was a leader within the last election timeout, which may have been this member.
+    pub has_just_had_leader: bool,
     /// Whether this member cannot call its leader, although it gets its messages.
     pub is_cut_off: bool,
     /// How long entries have made no progress.
