@@ -82,7 +82,8 @@ fn a_leader_that_hands_over_stays_healthy_and_accepts_calls_that_require_a_leade
     });
 }
 
-/// Starts three members whose election timeout does not pass during a test. The first election uses a short timeout.
+/// Starts three members with an election timeout of 50 s, so that no election begins by itself during a test. The members
+/// elect their first leader with a short timeout, and are then restarted in turn with the long timeout.
 async fn start_with_long_timeout(directory: &Path) -> Cluster {
     let mut cluster = Cluster::start(directory, 3, FAST).await;
     for member in &mut cluster.members {

@@ -97,7 +97,8 @@ pub(super) struct LeaderHistory {
     current: Option<MemberId>,
     /// When this member last had a leader, or its start.
     pub(super) had_leader_at: Instant,
-    /// When the last leader would have counted as lost if it had only fallen silent.
+    /// One election timeout after the last contact with a leader. If this member was the leader, the contact is the last
+    /// answer of a majority.
     last_expiry: Option<Instant>,
     pub(super) changes: u64,
     pub(super) elections: VecDeque<Instant>,
